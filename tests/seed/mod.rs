@@ -1,5 +1,6 @@
 //! Declared topics, schemas and records. Clusters, `ottla run` and a real kill are in the suite `seed`.
 
+mod changes;
 mod copies;
 mod reading;
 mod starting;

@@ -1,7 +1,7 @@
 //! Parsing of seed files, `--topic` and `KAFKA_CREATE_TOPICS`, and their error messages.
 
 use super::ORDER;
-use ottla_broker::boot::{Options, configuration, validate_declared};
+use ottla_broker::boot::{Options, configuration};
 use ottla_broker::node::declared::{Payload, Record};
 use ottla_broker::seed::{self, Loaded, Sources};
 
@@ -98,28 +98,7 @@ fn a_record_has_bytes_headers_a_partition_and_a_time() {
         ..Record::default()
     };
     assert_eq!(loaded.declared.topics[0].records, [expected]);
-    let warning = &loaded.warnings[0];
-    assert!(
-        warning.starts_with("Seeded records will be deleted from topic t ") && !warning.contains('\n'),
-        "{warning}"
-    );
-    assert!(warning.contains("line 5 is older than retention.ms=604800000"), "{warning}");
-}
-
-#[test]
-fn a_development_cluster_gets_the_retention_warning_unless_the_topic_keeps_its_records() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("s.yaml");
-    for (config, count) in [("{}", 1), ("{retention.ms: -1}", 0)] {
-        std::fs::write(
-            &path,
-            format!("topics: [{{name: t, config: {config}, records: [{{value: a, timestamp: 1}}]}}]"),
-        )
-        .unwrap();
-        let options = Options { seed: Some(path.clone()), ..Options::default() };
-        let warnings = validate_declared(&options.into(), 3).unwrap();
-        assert_eq!(warnings.iter().filter(|it| it.starts_with("Seeded records")).count(), count, "{warnings:?}");
-    }
+    assert_eq!(loaded.warnings, [""; 0]);
 }
 
 #[test]

@@ -7,18 +7,18 @@ use kafka_protocol::messages::MetadataRequest;
 use ottla_broker::boot::{self, Options};
 use std::path::Path;
 
-fn options(dir: &Path, seed: &str, settings: &[&str]) -> Options {
+pub fn options(dir: &Path, seed: &str, settings: &[&str]) -> Options {
     let path = dir.join("seed.yaml");
     std::fs::write(&path, seed).unwrap();
     Options { seed: Some(path), schema_registry: Some("0".into()), ..Broker::options(dir, settings) }
 }
 
-fn start(dir: &Path, seed: &str) -> Broker {
+pub fn start(dir: &Path, seed: &str) -> Broker {
     Broker::of(options(dir, seed, &[]))
 }
 
 /// The values of the first partition.
-fn texts(client: &mut Client, topic: &str) -> Vec<String> {
+pub fn texts(client: &mut Client, topic: &str) -> Vec<String> {
     read(client, topic, 0).into_iter().map(|(_, value)| value).collect()
 }
 
@@ -40,7 +40,7 @@ fn a_restart_adds_what_is_missing_and_changes_nothing_that_exists() {
     delete(&mut client, "gone");
     broker.stop();
     let changed = "topics:
-- {name: kept, partitions: 2, config: {retention.ms: 1}, records: [{value: other}]}
+- {name: kept, records: [{value: a}]}
 - {name: gone, records: [{value: c}]}
 - {name: new, partitions: 3}";
     let broker = start(dir.path(), changed);
@@ -81,7 +81,10 @@ fn a_topic_that_was_left_half_written_is_completed_unless_a_client_has_written_t
     assert_eq!(texts(&mut broker.connect(), "half"), half, "a start that declares no records writes none");
     broker.stop();
     let seed = "topics: [{name: half, records: &all [{value: a}, {value: b}, {value: c}]}, \
-                {name: used, records: *all}, {name: changed, records: *all}]";
+                {name: used, records: *all}]";
+    start(dir.path(), seed).stop();
+    let said = boot::start(options(dir.path(), &seed.replace("used", "changed"), &[])).unwrap_err().message;
+    assert!(said.contains("the topic changed exists") && said.contains("records of another declaration"), "{said}");
     let broker = start(dir.path(), seed);
     let mut client = broker.connect();
     assert_eq!(texts(&mut client, "half"), [half[0].as_str(), "b", "c"]);

@@ -2,6 +2,7 @@
 
 import json
 from contextlib import closing
+from datetime import timedelta
 from functools import partial
 from http.client import HTTPConnection
 from pathlib import Path
@@ -11,7 +12,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 SEED = "topics: [{name: seeded, records: [{key: a, value: b}]}]\n"
-EXPIRED_SEED = "topics: [{name: seeded, records: [{value: b, timestamp: 1000}]}]\n"
+DATED_SEED = "topics: [{name: seeded, records: [{value: b, timestamp: 1000}]}]\n"
 
 
 def get(url, path):
@@ -77,16 +78,11 @@ def test_a_mistake_in_a_declaration_refuses_the_start():
 
 @pytest.mark.filterwarnings("error")
 @pytest.mark.parametrize("server", [ottla.Broker, partial(ottla.Cluster, 1)], ids=["broker", "cluster"])
-def test_expired_seed_records_are_printed_if_warnings_are_errors(ottla_seed, capsys, server):
-    ottla_seed.write_text(EXPIRED_SEED)
-    server(seed=ottla_seed).stop()
-    assert "Seeded records will be deleted" in capsys.readouterr().err
-
-
-def test_expired_seed_records_are_otherwise_a_warning(ottla_seed):
-    ottla_seed.write_text(EXPIRED_SEED)
-    with pytest.warns(UserWarning, match="Seeded records will be deleted"):
-        ottla.Broker(seed=ottla_seed).stop()
+def test_seeded_records_with_a_fixed_date_do_not_expire(ottla_seed, server):
+    ottla_seed.write_text(DATED_SEED)
+    with server(seed=ottla_seed) as kafka:
+        kafka.advance(timedelta(days=30))
+        assert [record.value_bytes for record in kafka.records("seeded", from_beginning=True)] == [b"b"]
 
 
 @pytest.mark.filterwarnings("error")

@@ -76,7 +76,6 @@ async fn with_broker(arguments: &RunArguments, seeds: Option<&mut Seeds>, signal
                 if seeds.as_deref().is_none_or(Seeds::is_first) {
                     warn_about_overrides(&arguments.overrides);
                 }
-                broker.show_urgent_lines();
                 run_command(arguments, &bootstrap, &mut broker, seeds, signals).await
             }
             Err(error) => Err(error),

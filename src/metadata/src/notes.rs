@@ -1,8 +1,8 @@
 //! Notes describe the topics, transactional ids and schemas that a reset through the test controls has removed, but
-//! that running clients may still have cached.
+//! that running clients may still have cached. They also hold the declarations of seeded topics and subjects.
 //!
 //! A note is stored as the configuration of a resource type that Kafka does not have. So it is replicated and survives
-//! a restart, and no client can read or write it. A cluster that was never reset has no notes.
+//! a restart, and no client can read or write it. A cluster that was never reset or seeded has no notes.
 
 use crate::image::{ConfigResource, Configs, MetadataImage};
 use ottla_base::ids::Uuid;
@@ -16,7 +16,7 @@ pub const OFFSET_KEY: &str = "offset";
 /// What a note is about. The number is its resource type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NoteKind {
-    /// A [`FormerTopic`], by its name.
+    /// A [`FormerTopic`], by its name. Names that begin with `seed/` hold declarations instead.
     Topic = 120,
     /// The producer of a transactional id.
     TransactionalId = 121,

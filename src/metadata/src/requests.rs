@@ -69,7 +69,7 @@ pub enum Request {
     CreateToken(CreateToken),
     /// RenewDelegationToken (39) and ExpireDelegationToken (40).
     ChangeToken(ChangeToken),
-    /// A reset of the test controls.
+    /// A reset of the test controls, or the notes of a seed.
     Reset(Reset),
 }
 

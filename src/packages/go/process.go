@@ -146,10 +146,9 @@ func (p *process) run(spawned chan<- error, log *output) {
 	_ = p.cmd.Wait() // the outcome is in ProcessState
 }
 
-// showSetupWarning shows a line about an unknown setting or expiring seeded records, which a passing test would hide.
+// showSetupWarning shows a line about an unknown setting, which a passing test would hide.
 func showSetupWarning(line string) {
-	if strings.Contains(line, "is no key of a broker") || strings.Contains(line, "were supplied but are not used") ||
-		strings.Contains(line, "WARN Seeded records") {
+	if strings.Contains(line, "is no key of a broker") || strings.Contains(line, "were supplied but are not used") {
 		fmt.Fprint(os.Stderr, "ottla: ", line)
 	}
 }

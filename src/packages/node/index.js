@@ -19,8 +19,8 @@ const { showNotice } = require("./strict");
 const { system } = require("./system");
 
 const PATIENCE_MS = 60_000;
-// What the broker logs about an unknown setting, or about seeded records that will expire.
-const SETUP_WARNING = /is no key of a broker|were supplied but are not used|WARN Seeded records/;
+// What the broker logs about an unknown setting.
+const SETUP_WARNING = /is no key of a broker|were supplied but are not used/;
 
 /** @type {typeof import("./index").binary} */
 function binary() {

@@ -45,17 +45,14 @@ def test_a_truncated_records_file_is_rejected(stage):
     assert broker.ended() != 0 and "record_count is 23" in broker.log(), broker.log()
 
 
-def test_a_second_copy_on_the_same_data_directory_gets_a_warning(stage):
+def test_a_second_copy_on_the_same_data_directory_is_rejected(stage):
     first, second = stage.copy("--topic events"), stage.copy("--topic events --last 1")
     broker = stage.load(first)
     broker.stop()
-    warning = "its records and group offsets are not loaded"
-    assert warning not in broker.log()
     for name, content in second.succeeds().files().items():
         (first.directory / name).write_bytes(content)
-    stage.compare(Client(broker.start().bootstrap), "events")
-    broker.stop()
-    assert any("] WARN " in line and warning in line for line in broker.log().splitlines()), broker.log()
+    broker.launch().timeout = TIMEOUT
+    assert broker.ended() != 0 and "the topic events exists already" in broker.log(), broker.log()
 
 
 def test_reset(stage):

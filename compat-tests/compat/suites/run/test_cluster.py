@@ -110,9 +110,10 @@ def test_no_option_is_silently_overruled_by_an_earlier_run(job: Job) -> None:
     first = run_and_stop("--topic orders:3")
     assert "bootstrap.servers=" in first and "differs" not in first, first
     port = nodes.free_ports(1)[0]
-    second = run_and_stop(f"--port {port} --topic orders:6 --override min.insync.replicas=2")
+    changed = job.shell("ottla cluster --nodes 1 --dir data --topic orders:6")
+    assert changed.returncode != 0 and "its partition count is 3 instead of 6" in changed.stderr, changed
+    second = run_and_stop(f"--port {port} --topic orders:3 --override min.insync.replicas=2")
     assert f"bootstrap.servers=localhost:{port}\n" in second, second
-    assert "3 partitions instead of 6" in second, second
     assert "min.insync.replicas=2 on the command line has no effect" in second, second
     third = run_and_stop("")
     assert third.endswith(first) and "differs" not in third, third

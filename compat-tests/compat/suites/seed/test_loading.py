@@ -128,6 +128,40 @@ def test_one_node_of_a_cluster_writes_the_records(case: Case) -> None:
         assert creations[0] == creations[1] <= 1, creations
 
 
+def test_a_cluster_rejects_a_changed_seed_and_adds_a_new_topic(case: Case) -> None:
+    home = case.directory()
+    line = "cluster --dir cluster --seed seed.yaml"
+    write_many(home, 40)
+    with process(home, line) as cluster:
+        cluster.start().stop()
+        write_many(home, 80)
+        words = [str(nodes.ottla_binary()), *line.split()]
+        done = subprocess.run(words, cwd=home, env={}, capture_output=True, text=True, timeout=200, check=False)
+        assert done.returncode != 0 and "the topic many exists already" in done.stderr, done
+        write_many(home, 40)
+        (home / "seed.yaml").write_text(MANY.replace("}]", "}, {name: new, records: [{value: a}]}]"))
+        cluster.start()
+        same([counts(cluster, "many"), counts(cluster, "new")], [[1] * 40, [1]])
+
+
+def test_the_offsets_of_a_new_topic_wait_for_a_groups_former_members(case: Case) -> None:
+    home = case.directory()
+    (home / "seed.yaml").write_text("topics: [{name: old}]")
+    with process(home, f"--port 0 --seed seed.yaml --override log.dirs={home}/data") as broker:
+        stable = "kafka-consumer-groups --list --state stable"
+        options = "--topic old --group g --command-property session.timeout.ms=6000"
+        words = [str(nodes.ottla_binary()), "kafka-console-consumer", *options.split()]
+        with subprocess.Popen([*words, "--bootstrap-server", broker.start().bootstrap], env={}) as consumer:
+            try:
+                broker.timeout.until("the member", lambda: "g" in broker.tool(stable).split())
+            finally:
+                consumer.kill()
+        broker.stop()
+        groups = "groups: [{name: g, offsets: [{topic: new, partition: 0, offset: 1}]}]"
+        (home / "seed.yaml").write_text(f"topics: [{{name: new, records: [{{value: a}}]}}]\n{groups}")
+        assert re.search(r"new +0 +1 +1 ", broker.start().tool("kafka-consumer-groups --describe --group g"))
+
+
 def test_a_record_that_only_the_leader_has_keeps_a_half_written_topic(case: Case) -> None:
     home = case.directory()
     (home / "seed.yaml").write_text("topics: [{name: t, replicas: 1, records: [{value: a}, {value: b}]}]")

@@ -6,9 +6,12 @@
 
 use super::commit::commit;
 use super::content::spool_all;
+use super::differences;
 use super::failure::Failure;
+use super::notes::{self, Noted, TopicNote};
 use super::register::register;
 use super::restore::{Filled, restore};
+use super::subjects;
 use super::write::{Progress, Writer, progress};
 use crate::node::Node;
 use crate::node::declared::{Declared, Seed, Topic};
@@ -21,6 +24,7 @@ use ottla_metadata::requests::{
 };
 use ottla_metadata::{ConfigResource, MetadataImage, TopicImage};
 use ottla_net::task::boxed;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,19 +42,19 @@ const BACKGROUND_INTERVAL: Duration = Duration::from_secs(5);
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The controller writes at most 10,000 records for one request.
 const RECORDS_PER_REQUEST: usize = 5000;
-const RESEED: &str = "To seed it again, delete the topic, which loses all its records, and restart the node.";
 
 /// Seeds the cluster at startup, and returns when clients may be served. If required brokers are still missing, a
 /// background task keeps retrying.
 pub(crate) async fn at_startup(node: Arc<Node>, seed: Arc<Seed>, is_standalone: bool) -> Result<(), Failure> {
     let image = node.metadata.image_full();
-    let (complete, topics): (Vec<&Topic>, _) =
-        seed.declared.topics.iter().partition(|it| is_complete(&image, &seed, it));
-    complete.iter().for_each(|topic| log_differences(&image, &seed, topic));
-    let is_optional = seed.declared.schemas.is_empty() && topics.iter().all(|topic| topic.is_optional);
+    let mut run = Run::at_startup(&node, &seed);
+    run.check_declarations()?;
+    seed.declared.topics.iter().filter(|it| it.is_optional).for_each(|it| warn_of_differences(&node, &seed, it));
+    run.topics.retain(|topic| !is_complete(&image, &seed, topic));
+    let is_optional =
+        seed.declared.schemas.is_empty() && run.topics.iter().chain(&run.unchecked).all(|topic| topic.is_optional);
     let timeout = if is_optional { OPTIONAL_BROKER_TIMEOUT } else { BROKER_TIMEOUT };
     let began = Instant::now();
-    let mut run = Run { node: &node, seed: &seed, topics, schema_ids: Vec::new() };
     while !is_standalone && alive_brokers(&node) < run.expected_brokers() && began.elapsed() < timeout {
         time::sleep(RETRY_INTERVAL).await;
     }
@@ -82,8 +86,7 @@ pub(crate) fn seed_of(node: &Node, declared: Arc<Declared>) -> Arc<Seed> {
 }
 
 async fn in_background(node: Arc<Node>, seed: Arc<Seed>) {
-    let mut run =
-        Run { node: &node, seed: &seed, topics: Vec::from_iter(&seed.declared.topics), schema_ids: Vec::new() };
+    let mut run = Run::at_startup(&node, &seed);
     loop {
         let brokers = alive_brokers(&node);
         match run.attempt().await {
@@ -114,7 +117,7 @@ pub async fn after_reset(node: &Arc<Node>) -> Result<(), Failure> {
     let Some(declared) = node.seeding.declared.get() else { return Ok(()) };
     let seed = seed_of(node, Arc::clone(declared));
     let image = node.metadata.image_full();
-    let mut run = Run { node, seed: &seed, topics: Vec::from_iter(&seed.declared.topics), schema_ids: Vec::new() };
+    let mut run = Run::new(node, &seed);
     match run.attempt().await {
         Err(Failure::TooFewBrokers(why)) if run.topics.iter().all(|topic| topic.is_optional) => {
             warn!(
@@ -183,43 +186,16 @@ fn alive_brokers(node: &Node) -> usize {
     node.metadata.image().alive_brokers().count()
 }
 
-fn log_differences(image: &MetadataImage, seed: &Seed, declared: &Topic) {
+/// As in the `wurstmeister/kafka` image, an existing topic of `KAFKA_CREATE_TOPICS` is accepted as it is.
+fn warn_of_differences(node: &Node, seed: &Seed, declared: &Topic) {
     let Topic { name, place, .. } = declared;
-    let Some(topic) = image.topic(name) else { return };
-    let mut differences = Vec::new();
-    let partitions = topic.partition_count();
-    if let Some(wanted) = declared.partitions.filter(|wanted| *wanted as usize != partitions) {
-        differences.push(format!("{partitions} partitions instead of {wanted}"));
-    }
-    let replicas = topic.partition(0).map_or(0, |partition| partition.replicas.len());
-    if let Some(wanted) = declared.replicas.filter(|wanted| *wanted as usize != replicas) {
-        differences.push(format!("{replicas} replicas instead of {wanted}"));
-    }
-    for (key, wanted) in &declared.config {
-        match image.topic_configs(name).and_then(|configs| configs.get(key)) {
-            Some(value) if value == wanted => {}
-            Some(value) => differences.push(format!("{key}={value} instead of {wanted}")),
-            None => differences.push(format!("the default of {key} instead of {wanted}")),
-        }
-    }
-    if !differences.is_empty() {
+    let found = differences::of_settings(node, &node.metadata.image_full(), seed, declared, &TopicNote::default());
+    if !found.is_empty() {
         warn!(
-            "{place}: the existing topic {name} differs from its declaration: it has {}. It is left unchanged. Alter \
-             the topic or its declaration, so that they match.",
-            differences.join(", ")
+            "{place}: the existing topic {name} differs from its declaration: {}. It is left unchanged. Alter the \
+             topic or its declaration, so that they match.",
+            found.join(", ")
         );
-    }
-    if declared.kept_offsets.is_some() {
-        // Two copies of a topic can have the same settings and offsets, for example if only one of them is masked.
-        warn!(
-            "{place}: the topic {name} exists already, so its records and group offsets are not loaded. If it came \
-             from another seed, clients still read that seed's records. To load this one, start with --ephemeral or \
-             an empty data directory."
-        );
-    } else if !declared.groups.is_empty() {
-        info!("{place}: {name} exists, so no records are written to it, and no offsets of groups are committed");
-    } else if seed.has_content(declared) {
-        info!("{place}: {name} exists, so no records are written to it");
     }
 }
 
@@ -232,9 +208,77 @@ struct Run<'a> {
     topics: Vec<&'a Topic>,
     /// The ids of the declared schemas. The list is empty until all are registered.
     schema_ids: Vec<i32>,
+    schema_checksums: Vec<u32>,
+    /// The topics that are not yet known to match their declarations.
+    unchecked: Vec<&'a Topic>,
 }
 
 impl<'a> Run<'a> {
+    fn new(node: &'a Arc<Node>, seed: &'a Seed) -> Run<'a> {
+        let (topics, schema_checksums) = (Vec::from_iter(&seed.declared.topics), notes::schema_checksums(seed));
+        Run { node, seed, topics, schema_ids: Vec::new(), schema_checksums, unchecked: Vec::new() }
+    }
+
+    fn at_startup(node: &'a Arc<Node>, seed: &'a Seed) -> Run<'a> {
+        let run = Run::new(node, seed);
+        let image = node.metadata.image_full();
+        let is_checked = |topic: &Topic| topic.is_optional || image.topic(&topic.name).is_some() && run.is_noted(topic);
+        Run { unchecked: run.topics.iter().copied().filter(|topic| !is_checked(topic)).collect(), ..run }
+    }
+
+    fn note_of(&self, topic: &Topic) -> TopicNote {
+        TopicNote::of(self.seed, topic, &self.schema_checksums)
+    }
+
+    fn is_noted(&self, topic: &Topic) -> bool {
+        TopicNote::stored(&self.node.metadata.image(), &topic.name) == Some(self.note_of(topic))
+    }
+
+    /// Saves the declarations of these topics, which must have been applied.
+    async fn save_declarations(&self, topics: &[&Topic]) -> Result<(), Failure> {
+        let changed = topics.iter().filter(|topic| !topic.is_optional && !self.is_noted(topic));
+        notes::store(self.node, changed.map(|topic| self.note_of(topic).to_note(&topic.name)).collect()).await
+    }
+
+    /// Fails if the metadata shows that an existing topic differs from its declaration.
+    fn check_declarations(&self) -> Result<(), Failure> {
+        let image = self.node.metadata.image_full();
+        for declared in self.unchecked.iter().filter(|topic| image.topic(&topic.name).is_some()) {
+            let of_settings = |noted| differences::of_settings(self.node, &image, self.seed, declared, noted);
+            let found = match &TopicNote::stored(&image, &declared.name) {
+                Some(noted) => [of_settings(noted), differences::of_contents(&self.note_of(declared), noted)].concat(),
+                // The marker's checksum covers the settings.
+                None if SeedingMarker::of(&image, &declared.name).is_some() => Vec::new(),
+                None => of_settings(&TopicNote::default()),
+            };
+            if !found.is_empty() {
+                return Err(differences::rejection(declared, &found));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the complete topics, including the records of those without a note, and saves their declarations.
+    async fn check_complete_topics(&mut self) -> Result<(), Failure> {
+        let image = self.node.metadata.image_full();
+        self.check_declarations()?;
+        let mut checked = Vec::new();
+        for declared in self.unchecked.iter().copied().filter(|it| SeedingMarker::of(&image, &it.name).is_none()) {
+            let Some(topic) = image.topic(&declared.name) else { continue };
+            if self.seed.has_content(declared) && TopicNote::stored(&image, &declared.name).is_none() {
+                let writer = Writer { node: self.node, seed: self.seed, producer_id: -1, schema_ids: &self.schema_ids };
+                if let Some(found) = Box::pin(differences::of_records(writer, declared, topic)).await? {
+                    return Err(differences::rejection(declared, &[found]));
+                }
+            }
+            checked.push(declared);
+        }
+        self.save_declarations(&checked).await?;
+        let names = BTreeSet::from_iter(checked.iter().map(|topic| &topic.name));
+        self.unchecked.retain(|topic| !names.contains(&topic.name));
+        Ok(())
+    }
+
     /// Returns how many brokers to wait for. There must be enough for the replicas. A combined broker and controller
     /// also waits for as many brokers as there are voters, so that the partitions are spread over all of them.
     fn expected_brokers(&self) -> usize {
@@ -274,6 +318,7 @@ impl<'a> Run<'a> {
     }
 
     async fn attempt(&mut self) -> Result<(), Failure> {
+        self.check_declarations()?;
         let image = self.node.metadata.image_full();
         self.topics.retain(|topic| !is_complete(&image, self.seed, topic));
         let missing = Vec::from_iter(self.topics.iter().copied().filter(|topic| image.topic(&topic.name).is_none()));
@@ -296,6 +341,7 @@ impl<'a> Run<'a> {
         self.create_and_fill(&creatable).await?;
         let image = self.node.metadata.image_full();
         self.topics.retain(|topic| !is_complete(&image, self.seed, topic));
+        self.check_complete_topics().await?;
         match (self.topics.iter().find(|topic| image.topic(&topic.name).is_some()), postponed, self.topics.first()) {
             (Some(topic), ..) => Err(Failure::Busy(format!("another broker writes the records of {}", topic.name))),
             (None, Some(failure), Some(_)) => Err(failure),
@@ -312,7 +358,10 @@ impl<'a> Run<'a> {
             let why = format!("schemas need {replicas} brokers, by offsets.topic.replication.factor");
             return Err(Failure::TooFewBrokers(why));
         }
-        self.schema_ids = register(self.node, &self.seed.declared.schemas, &self.seed.normalized).await?;
+        let schemas = &self.seed.declared.schemas;
+        let ids = register(self.node, schemas, &self.seed.normalized).await?;
+        Box::pin(subjects::update(self.node, schemas, &ids, &self.schema_checksums)).await?;
+        self.schema_ids = ids;
         Ok(())
     }
 
@@ -329,10 +378,10 @@ impl<'a> Run<'a> {
             }
             let what = format!("{place}: {name} has only some of its records");
             if mark.checksum.is_some_and(|first| Some(first) != self.seed.checksum(declared)) {
-                warn!("{what}. The rest is not written, because the seed has changed since. {RESEED}");
-                self.remove_markers(&[topic]).await?;
-                continue;
+                let found = "it has some of the records of another declaration".to_owned();
+                return Err(differences::rejection(declared, &[found]));
             }
+            self.save_declarations(&[declared]).await?;
             let progress = match declared.kept_offsets {
                 // The leaders skip the batches that they have.
                 Some(_) => Some(Progress::Written(Vec::new())),
@@ -371,8 +420,14 @@ impl<'a> Run<'a> {
             checksum: None,
             started_ms: Some(self.node.data_time().wall_ms),
         });
+        // A note outlives its topic, and other nodes must not take it for that of the new one.
+        let has_note = |topic: &Topic| TopicNote::stored(&self.node.metadata.image(), &topic.name).is_some();
+        let outdated = topics.iter().filter(|topic| has_note(topic) && !self.is_noted(topic));
+        notes::store(self.node, outdated.map(|topic| TopicNote::removal(&topic.name)).collect()).await?;
         let results = self.create(topics, Creation::Create(mark)).await?;
         self.catch_up().await?;
+        let created = Vec::from_iter(results.iter().filter(|(_, error)| !error.is_failure()).map(|(topic, _)| *topic));
+        self.save_declarations(&created).await?;
         let image = self.node.metadata.image_full();
         let mut filled = Vec::new();
         for (declared, error) in results {
@@ -431,7 +486,7 @@ impl<'a> Run<'a> {
     fn creatable(&self, declared: &Topic, creation: Creation) -> CreatableTopic {
         let mut topic = self.node.creatable_topic(&declared.name);
         topic.replication_factor = declared.replicas.unwrap_or(topic.replication_factor);
-        topic.configs = declared.config.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
+        topic.configs = self.seed.config_of(declared).into_iter().map(|(key, value)| (key, Some(value))).collect();
         if self.seed.has_content(declared) {
             // The records were checked against this broker's default, and the controller may have another.
             topic.num_partitions = self.node.config.topics.num_partitions;
@@ -498,7 +553,7 @@ async fn fill(
 fn warn_of_clients(Topic { name, place, .. }: &Topic) {
     warn!(
         "{place}: {name} has only some of its records. The rest is not written, because clients may have written to \
-         the topic. {RESEED}"
+         the topic. To seed it again, delete the topic, which loses all its records, and restart the node."
     );
 }
 

@@ -73,9 +73,24 @@ pub fn submit(purpose: Purpose, schema: &Schema, normalizes: bool, earlier: &[Op
 
 /// Builds the request that sets the subject's compatibility level, or returns `None` if none is declared.
 pub fn set_compatibility(schema: &Schema) -> Option<Call> {
-    let body = json!({ "compatibility": schema.compatibility.as_ref()? });
-    let target = format!("/config/{}", encoded(&schema.subject));
-    Some(Call { method: "PUT".to_owned(), target, body: body.to_string().into() })
+    Some(set_level(&schema.subject, schema.compatibility.as_ref()?))
+}
+
+pub fn set_level(subject: &str, level: &str) -> Call {
+    let body = json!({ "compatibility": level });
+    Call { method: "PUT".to_owned(), body: body.to_string().into(), ..read_settings(subject) }
+}
+
+pub fn read_settings(subject: &str) -> Call {
+    Call::get(format!("/config/{}", encoded(subject)))
+}
+
+pub fn delete_settings(subject: &str) -> Call {
+    Call { method: "DELETE".to_owned(), ..read_settings(subject) }
+}
+
+pub fn read_latest(subject: &str) -> Call {
+    Call::get(format!("/subjects/{}/versions/latest", encoded(subject)))
 }
 
 /// Performs a dry run: sets the compatibility level and registers the schema in an in-memory registry. The error is the

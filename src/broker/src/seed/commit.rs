@@ -5,6 +5,7 @@ use super::write::retry;
 use crate::node::Node;
 use crate::node::declared::{CommittedOffset, Topic};
 use crate::server::admin_client::{ask, checked};
+use crate::time::{self, Instant};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_client::text;
@@ -13,22 +14,31 @@ use ottla_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use ottla_protocol::messages::{OffsetCommitRequest, OffsetFetchRequest};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use tracing::warn;
+use std::time::Duration;
 
 /// The offsets of one request must fit into one batch of the coordinator, each with up to 4 KiB of metadata.
 const OFFSETS_PER_REQUEST: usize = 100;
+/// A restarted coordinator still has the former members, until their sessions expire. By default, that takes 45 s.
+const MEMBERS_TIMEOUT: Duration = Duration::from_secs(50);
+const MEMBERS_INTERVAL: Duration = Duration::from_millis(100);
 
 pub async fn commit(node: &Arc<Node>, topic: &Topic) -> Result<(), Failure> {
     let Topic { name, place, .. } = topic;
     for (group, offsets) in &topic.groups {
         let what = format!("{place}: the offsets of the group {group:?} in {name} cannot be committed");
-        match retry(|| commit_missing(node, group, name, offsets)).await {
-            Ok(()) => {}
-            Err(KafkaError::UnknownMemberId | KafkaError::GroupIdNotFound) => warn!(
-                "{what}: the group has members, or is not a consumer group. It is left unchanged. Stop its members, \
-                 and set the offsets with kafka-consumer-groups."
-            ),
-            Err(error) => return Err(Failure::of(&what, &ApiError::bare(error))),
+        let deadline = Instant::now() + MEMBERS_TIMEOUT;
+        loop {
+            let why = match retry(|| commit_missing(node, group, name, offsets)).await {
+                Ok(()) => break,
+                Err(KafkaError::UnknownMemberId) if Instant::now() < deadline => {
+                    time::sleep(MEMBERS_INTERVAL).await;
+                    continue;
+                }
+                Err(KafkaError::UnknownMemberId) => "the group has members. Stop them",
+                Err(KafkaError::GroupIdNotFound) => "it is not a consumer group. Delete the group",
+                Err(error) => return Err(Failure::of(&what, &ApiError::bare(error))),
+            };
+            return Err(Failure::Rejected(format!("{what}: {why}, and restart the node.")));
         }
     }
     Ok(())

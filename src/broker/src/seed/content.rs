@@ -1,10 +1,12 @@
-//! Collects the validated records of a topic in a spool, and computes the checksum of its declaration.
+//! Collects the validated records of a topic in a spool, and computes the checksums of its declaration.
 
 use crate::node::declared::blocks::BlockWriter;
 use crate::node::declared::entry::Entry;
 use crate::node::declared::spool::Spool;
 use crate::node::declared::{Content, Declared, Seed, Topic};
+use bytes::BufMut;
 use ottla_base::config::BrokerConfig;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -26,18 +28,32 @@ pub fn spool_all(declared: Arc<Declared>, config: &BrokerConfig) -> Seed {
     Seed { contents: declared.topics.iter().map(content).collect(), declared, ..Seed::default() }
 }
 
-/// The checksum covers everything that determines the partitions and offsets of the records, so that an incomplete
-/// topic is never resumed from a different version of the seed. It is stored in markers, so it must not change.
+/// `checksum` covers everything that determines the partitions and offsets of the records, so that an incomplete topic
+/// is never resumed from a different version of the seed. Both checksums are stored, so they must not change.
 #[derive(Debug)]
 pub struct Collector {
     blocks: BlockWriter,
     checksum: u32,
     hashed_bytes: usize,
+    /// Covers the other fields of the records.
+    details_checksum: u32,
+    /// The buffer for those fields of one record.
+    details: Vec<u8>,
+    schemas: BTreeSet<usize>,
+    has_fixed_dates: bool,
 }
 
 impl Collector {
     pub fn new(spool: &Arc<Spool>) -> Collector {
-        Collector { blocks: BlockWriter::new(Arc::clone(spool)), checksum: 0, hashed_bytes: 0 }
+        Collector {
+            blocks: BlockWriter::new(Arc::clone(spool)),
+            checksum: 0,
+            hashed_bytes: 0,
+            details_checksum: 0,
+            details: Vec::new(),
+            schemas: BTreeSet::new(),
+            has_fixed_dates: false,
+        }
     }
 
     pub fn push(&mut self, record: &Entry<'_>) {
@@ -50,6 +66,23 @@ impl Collector {
             self.hash(&field.as_ref().map_or(-1, |it| it.bytes.len() as i64).to_be_bytes());
             self.hash(field.as_ref().map_or(&[], |it| &it.bytes));
         }
+        self.hash_details(record);
+        self.has_fixed_dates |= record.timestamp_ms.is_some_and(|ms| ms >= 0);
+    }
+
+    fn hash_details(&mut self, record: &Entry<'_>) {
+        let [key, value] = [&record.key, &record.value].map(|field| field.as_ref().and_then(|it| it.schema));
+        self.schemas.extend(key.into_iter().chain(value));
+        let flags = [key.is_some(), value.is_some(), record.timestamp_ms.is_some(), record.is_log_append_time];
+        self.details.clear();
+        self.details.extend(flags.map(u8::from));
+        self.details.put_i64(record.timestamp_ms.unwrap_or(0));
+        self.details.put_u32(record.headers.len() as u32);
+        for bytes in record.headers.iter().flat_map(|(key, value)| [Some(key.as_bytes()), value.as_deref()]) {
+            self.details.put_i32(bytes.map_or(-1, |it| it.len() as i32));
+            self.details.put_slice(bytes.unwrap_or_default());
+        }
+        self.details_checksum = crc32c::crc32c_append(self.details_checksum, &self.details);
     }
 
     fn hash(&mut self, bytes: &[u8]) {
@@ -62,7 +95,14 @@ impl Collector {
         let logs = topic.kept_offsets.as_ref().map(|logs| format!("{logs:?}")).unwrap_or_default();
         let settings = format!("{:?} {:?}{logs}", topic.partitions, Vec::from_iter(&topic.config));
         let checksum = crc32c::crc32c_combine(crc32c::crc32c(settings.as_bytes()), self.checksum, self.hashed_bytes);
-        Content { records: Arc::new(self.blocks.finish()), checksum: checksum.into() }
+        let all = format!("{} {} {logs}", self.checksum, self.details_checksum);
+        Content {
+            records: Arc::new(self.blocks.finish()),
+            checksum: checksum.into(),
+            records_checksum: (self.hashed_bytes > 0 || !logs.is_empty()).then(|| crc32c::crc32c(all.as_bytes())),
+            schemas: self.schemas,
+            has_fixed_dates: self.has_fixed_dates,
+        }
     }
 }
 

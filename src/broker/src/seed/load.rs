@@ -188,7 +188,6 @@ impl Loader<'_> {
             now_ms: self.sources.now_ms,
             bytes: &mut self.bytes,
             collector: Collector::new(spool),
-            expired: None,
         };
         fields.items("records")?.iter().try_for_each(|record| records.add(record))?;
         let paths = match fields.get("records_file") {
@@ -208,14 +207,6 @@ impl Loader<'_> {
                 return Err(count.place.error(TopicError::RecordCount { name: topic.name.clone(), declared, found }));
             }
         }
-        self.loaded.warnings.extend(records.expired.map(|place| {
-            // `ottla run` and the test packages recognize this warning by its first words, and show it to the user.
-            format!(
-                "Seeded records will be deleted from topic {} at the next retention check: the timestamp in {place} is \
-                 older than retention.ms={}. Add `config: {{retention.ms: -1}}` to the topic to keep them.",
-                topic.name, settings.retention_ms
-            )
-        }));
         self.contents.insert(topic.name.clone(), content);
         self.loaded.declared.topics.push(topic);
         Ok(())

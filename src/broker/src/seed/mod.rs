@@ -2,12 +2,14 @@
 //!
 //! `load` reads and validates everything before the node touches a directory: `text` decodes a file, `yaml` or
 //! `json_line` parses it, and `schemas`, `topics`, `records`, `offsets` and `groups` interpret it. `apply` creates what
-//! is missing, using `register` for schemas, `write` or `restore` for records, and `commit` for groups.
+//! is missing, using `register` for schemas, `write` or `restore` for records, and `commit` for groups. `notes` stores
+//! what was seeded, and `differences` and `subjects` compare the declarations with that.
 //!
 //! Invariants
 //! - Each file is read once. `content` puts the validated records into a temporary file, from which startup and every
 //!   reset write them. A later change to the seed's files therefore has no effect.
 //! - Startup deletes nothing, and never changes a complete topic. The node that creates a topic writes its records.
+//! - A declaration is applied, or startup fails. Only `KAFKA_CREATE_TOPICS` accepts an existing topic that differs.
 //! - A topic has a marker in its configuration from its creation until its records and its groups' offsets are written.
 //!   If its writer is gone and no client has written to it, the next startup writes the rest.
 
@@ -15,16 +17,19 @@ mod apply;
 mod calls;
 mod commit;
 mod content;
+mod differences;
 pub mod error;
 mod failure;
 mod groups;
 mod json_line;
 mod load;
+mod notes;
 mod offsets;
 mod records;
 mod register;
 mod restore;
 mod schemas;
+mod subjects;
 mod text;
 mod topics;
 mod truncation;

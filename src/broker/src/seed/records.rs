@@ -58,8 +58,6 @@ pub struct Records<'a> {
     /// The total size of the records read so far, across all topics.
     pub bytes: &'a mut usize,
     pub collector: Collector,
-    /// The first record that is older than the topic's retention.
-    pub expired: Option<Place>,
 }
 
 /// Describes the values that are allowed instead of an invalid one.
@@ -94,7 +92,7 @@ impl Records<'_> {
         };
         if let Some(record) = scan::record(line, format)
             && record.partition.is_none_or(|partition| (0..self.partitions).contains(&partition))
-            && record.timestamp_ms.is_none_or(|ms| self.check_timestamp(ms, place).is_ok())
+            && record.timestamp_ms.is_none_or(|ms| self.check_timestamp(ms).is_ok())
             // This must be the last condition, because an offset is accepted only once.
             && self.kept_offsets.as_mut().is_none_or(|kept| {
                 record.partition.zip(record.offset).is_some_and(|(partition, offset)| kept.accept(partition, offset))
@@ -141,20 +139,22 @@ impl Records<'_> {
         }
     }
 
-    fn timestamp(&mut self, value: &Value) -> Result<i64, LoadError> {
+    fn timestamp(&self, value: &Value) -> Result<i64, LoadError> {
         let as_time = |text| typed_time::zoned(text).map(|time| time.timestamp_millis());
         let ms = value.scalar().and_then(|text| text.parse::<i64>().ok().or_else(|| as_time(text)));
         let ms = ms.ok_or_else(|| value.invalid("timestamp", TIMESTAMP_FORMS))?;
-        self.check_timestamp(ms, &value.place).map_err(|Allowed(allowed)| value.invalid("timestamp", allowed))
+        self.check_timestamp(ms).map_err(|Allowed(allowed)| value.invalid("timestamp", allowed))
     }
 
-    fn check_timestamp(&mut self, ms: i64, place: &Place) -> Result<i64, Allowed> {
-        let is_kept = self.kept_offsets.is_some();
-        if ms < NO_TIMESTAMP && !is_kept {
+    fn check_timestamp(&self, ms: i64) -> Result<i64, Allowed> {
+        if self.kept_offsets.is_some() {
+            return Ok(ms);
+        }
+        if ms < NO_TIMESTAMP {
             return Err(Allowed(TIMESTAMP_FORMS.to_owned()));
         }
         let settings = self.settings;
-        if ms < 0 || !is_kept && settings.message_timestamp_type == TimestampType::LogAppendTime {
+        if ms < 0 || settings.message_timestamp_type == TimestampType::LogAppendTime {
             return Ok(ms);
         }
         let age_ms = self.now_ms - ms;
@@ -162,12 +162,9 @@ impl Records<'_> {
             (age_ms, "message.timestamp.before.max.ms", settings.message_timestamp_before_max_ms),
             (-age_ms, "message.timestamp.after.max.ms", settings.message_timestamp_after_max_ms),
         ] {
-            if distance_ms > limit && !is_kept {
+            if distance_ms > limit {
                 return Err(Allowed(format!("a time within {key}={limit} from now")));
             }
-        }
-        if settings.delete && (0..age_ms).contains(&settings.retention_ms) {
-            self.expired.get_or_insert_with(|| place.clone());
         }
         Ok(ms)
     }

@@ -98,7 +98,7 @@ async fn rehearse(
     rehearsing.await.unwrap_or(Ok(()))
 }
 
-async fn ask(node: &Arc<Node>, schema: &Schema, call: &Call) -> Result<Reply, Failure> {
+pub async fn ask(node: &Arc<Node>, schema: &Schema, call: &Call) -> Result<Reply, Failure> {
     let reply = answer_at_once(node, call).await;
     if reply.status >= 500 {
         Err(Failure::Unavailable(calls::rejection(schema, &reply, None).to_string()))
@@ -107,6 +107,6 @@ async fn ask(node: &Arc<Node>, schema: &Schema, call: &Call) -> Result<Reply, Fa
     }
 }
 
-fn rejected(schema: &Schema, reply: &Reply) -> Failure {
+pub fn rejected(schema: &Schema, reply: &Reply) -> Failure {
     Failure::Rejected(calls::rejection(schema, reply, None).to_string())
 }

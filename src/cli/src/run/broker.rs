@@ -64,7 +64,6 @@ fn follow(pipe: io::PipeReader, mut log: Option<File>) -> io::Result<(Arc<Mutex<
     let (ended, end) = oneshot::channel();
     std::thread::Builder::new().spawn(move || {
         report::read_lines(pipe, |line| {
-            report::show_if_urgent(line);
             lock(&own).note(line);
             log.iter_mut().for_each(|log| drop(log.write_all(line)));
         });
@@ -176,12 +175,6 @@ impl Broker {
                 self.node_logs.insert(id, file);
             }
         }
-    }
-
-    /// Shows the urgent warnings of a cluster, whose nodes all log the same ones before they are ready. A single node's
-    /// warnings are shown as they arrive.
-    pub fn show_urgent_lines(&mut self) {
-        self.node_logs.values_mut().take(1).for_each(|log| report::read_lines(log, report::show_if_urgent));
     }
 
     /// Waits for the process to exit. Returns the reason, or `None` after a clean shutdown such as `ottla cluster

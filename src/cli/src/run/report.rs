@@ -8,7 +8,7 @@ use ottla_broker::telemetry::failed_requests::{
 };
 use std::collections::VecDeque;
 use std::fmt::Write as _;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, Read};
 
 pub const LOG_VARIABLE: &str = "OTTLA_LOG";
 const WARNINGS_MAX: usize = 20;
@@ -18,19 +18,6 @@ const ALIKE_MAX: usize = 3;
 const STANDING_WARNING: &str = "The test controls are on";
 /// Ends the kind of a failure that chaos has injected.
 const CHAOS_MARK: &str = " (chaos)";
-
-/// The prefix of the warning that seeded records will expire. It is shown immediately, because a short run succeeds
-/// before they expire, and warnings are otherwise shown only after a failure.
-const URGENT_WARNING: &str = "Seeded records will be deleted";
-
-pub fn show_if_urgent(line: &[u8]) {
-    let line = String::from_utf8_lossy(line);
-    if let Some(text) = line.split_once("] WARN ").map(|(_, text)| text).filter(|text| text.starts_with(URGENT_WARNING))
-    {
-        let without_logger = text.rsplit_once(" (").map_or(text, |(text, _)| text);
-        let _ = writeln!(std::io::stderr(), "ottla: {without_logger}");
-    }
-}
 
 /// Returns the notice that suggests `--strict`, if this log line is one.
 pub fn strict_notice_in(line: &[u8]) -> Option<String> {

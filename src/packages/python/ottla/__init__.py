@@ -26,9 +26,8 @@ __all__ = ["Broker", "Cluster", "ControlError", "Controls", "Fault", "NoFaultWar
            "RecordsTimeout", "StartError", "binary"]
 
 _PATIENCE_SECONDS = 60
-_SEED_NOTICE = "WARN Seeded records"
-# What the broker logs about an unknown setting, or about seeded records that will expire.
-_SETUP_WARNING = ("is no key of a broker", "were supplied but are not used", _SEED_NOTICE)
+# What the broker logs about an unknown setting.
+_SETUP_WARNING = ("is no key of a broker", "were supplied but are not used")
 
 
 class StartError(RuntimeError):
@@ -363,13 +362,7 @@ def _show_setup_warnings(log: str) -> None:
     """Not for the thread that reads the log: a warning may be an exception."""
     for line in log.splitlines():
         if any(words in line for words in _SETUP_WARNING):
-            try:
-                warnings.warn(f"ottla: {line}", stacklevel=3)
-            except UserWarning as warning:
-                if _SEED_NOTICE not in line:
-                    raise
-                # A seed with fixed timestamps is valid, so `-W error` must not fail its test.
-                print(warning, file=sys.stderr)
+            warnings.warn(f"ottla: {line}", stacklevel=3)
 
 
 def _main() -> None:

@@ -175,12 +175,9 @@ fn collect(reader: impl Read, output: &Output) {
     }
 }
 
-/// Shows a line about an unknown setting or expiring seeded records, which a passing test would hide.
+/// Shows a line about an unknown setting, which a passing test would hide.
 pub(crate) fn show_setup_warning(line: &str) {
-    if line.contains("is no key of a broker")
-        || line.contains("were supplied but are not used")
-        || line.contains("WARN Seeded records")
-    {
+    if line.contains("is no key of a broker") || line.contains("were supplied but are not used") {
         // The test harness would hide `eprintln!` of a test that passes.
         let _ = writeln!(io::stderr(), "ottla: {}", line.trim_end());
     }

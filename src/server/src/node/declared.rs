@@ -11,7 +11,7 @@ pub mod scan;
 #[doc(hidden)]
 pub mod spool;
 
-use ottla_base::config::TopicOverrides;
+use ottla_base::config::{TopicOverrides, keys};
 use ottla_base::ids::Uuid;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -83,6 +83,15 @@ impl Seed {
         self.contents.get(&topic.name).map(|content| content.checksum)
     }
 
+    /// Returns the settings that the topic is created with. Any fixed date is older than the default retention one day.
+    pub fn config_of(&self, topic: &Topic) -> TopicOverrides {
+        let mut config = topic.config.clone();
+        if self.contents.get(&topic.name).is_some_and(|content| content.has_fixed_dates) {
+            config.entry(keys::topic::RETENTION_MS.to_owned()).or_insert_with(|| "-1".to_owned());
+        }
+        config
+    }
+
     /// Whether anything must be written after the topic is created.
     pub fn has_content(&self, topic: &Topic) -> bool {
         self.record_count(topic) > 0 || topic.has_content()
@@ -93,8 +102,14 @@ impl Seed {
 #[derive(Debug)]
 pub struct Content {
     pub records: Arc<blocks::Blocks>,
-    /// Identifies this version of the topic's declaration.
+    /// Covers what determines the partitions and offsets of the records.
     pub checksum: i64,
+    /// Covers all fields of the records, and the kept offsets. It is `None` if there are neither.
+    pub records_checksum: Option<u32>,
+    /// The schemas that encode the records, as indexes into [`Declared::schemas`].
+    pub schemas: BTreeSet<usize>,
+    /// Whether a record has a declared timestamp.
+    pub has_fixed_dates: bool,
 }
 
 #[derive(Debug, Default)]

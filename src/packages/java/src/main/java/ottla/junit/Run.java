@@ -91,12 +91,11 @@ final class Run {
         return Path.of(Binary.TEMPORARY, "ottla-" + id);
     }
 
-    /** Shows the lines about unknown settings and expiring seeded records, which a passing test would hide. */
+    /** Shows the lines about unknown settings, which a passing test would hide. */
     static void showSetupWarnings(String log) {
         log.lines()
                 .filter(line -> line.contains("is no key of a broker")
-                        || line.contains("were supplied but are not used")
-                        || line.contains("WARN Seeded records"))
+                        || line.contains("were supplied but are not used"))
                 .forEach(line -> System.err.println("ottla: " + line));
     }
 
