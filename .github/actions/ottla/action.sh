@@ -89,7 +89,7 @@ download() {
 }
 
 build() (
-  # Only a cargo that runs in the checkout reads .cargo/config.toml, which makes the binary static.
+  # Only a cargo that runs in the checkout reads .cargo/config.toml, which selects the bundled TLS library.
   cd "$root"
   # The job's Rust version and flags are meant for its own code.
   unset RUSTFLAGS CARGO_ENCODED_RUSTFLAGS CARGO_BUILD_TARGET
@@ -148,7 +148,7 @@ start() {
   done <<<"$INPUT_OVERRIDES"
 
   # Windows cannot run a script directly, and a plain `bash` may be that of WSL.
-  holder=("$(native_path "$BASH")" "$root/.github/actions/ottla/action.sh" hold "$state/variables")
+  holder=("$(native_path "$BASH")" "$root/.github/actions/ottla/action.sh" hold "$state/variables" "$state/errors")
   # Git Bash would otherwise rewrite settings that look like Unix paths.
   export MSYS2_ARG_CONV_EXCL='*'
 
@@ -161,16 +161,24 @@ start() {
     sleep 0.02
   done
   tee -a "$GITHUB_ENV" <"$state/variables"
+  # These are not printed, because JVM options may contain passwords.
+  cat "$state/variables.changed" >>"$GITHUB_ENV"
   sed -n 's/^KAFKA_BOOTSTRAP_SERVERS=/bootstrap-servers=/p' "$state/variables" >>"$GITHUB_OUTPUT"
   echo "log=$state/log" >>"$GITHUB_OUTPUT"
 }
 
-# The command of `ottla run`: writes the variables for later steps to the file $1, and stays.
+# The command of `ottla run`: writes the variables for later steps to the file $1, and stays. In the file $2,
+# `ottla run` has named the job's variables that pointed to another broker or registry. A job cannot unset a variable,
+# so a removed one becomes empty.
 hold() {
+  local name
+  sed -n -E 's/^ottla: ([^ ]+) is (changed|removed).*/\1/p' "$2" | while read -r name; do
+    echo "$name=$(printenv "$name" | tr '\r\n' '  ' | sed 's/ *$//')"
+  done >"$1.changed"
   {
     echo "KAFKA_BOOTSTRAP_SERVERS=$KAFKA_BOOTSTRAP_SERVERS"
     [ -z "${OTTLA_CLUSTER_DIR:-}" ] || echo "OTTLA_CLUSTER_DIR=$OTTLA_CLUSTER_DIR"
-    [ -z "$INPUT_SCHEMA_REGISTRY" ] || echo "SCHEMA_REGISTRY_URL=$SCHEMA_REGISTRY_URL"
+    [ -z "${SCHEMA_REGISTRY_URL:-}" ] || echo "SCHEMA_REGISTRY_URL=$SCHEMA_REGISTRY_URL"
     if [[ ${OTTLA_CHAOS:-} == [1-9]* ]]; then
       echo "OTTLA_CHAOS=$OTTLA_CHAOS"
       [ -z "${OTTLA_CHAOS_ONLY:-}" ] || echo "OTTLA_CHAOS_ONLY=$OTTLA_CHAOS_ONLY"

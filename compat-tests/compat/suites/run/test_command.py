@@ -39,21 +39,32 @@ def test_spring_boot_and_quarkus_find_the_broker_and_the_registry(job: Job) -> N
     for name, like in {
         "SPRING_KAFKA_BOOTSTRAP_SERVERS": "KAFKA_BOOTSTRAP_SERVERS",
         "SPRING_KAFKA_BOOTSTRAPSERVERS": "KAFKA_BOOTSTRAP_SERVERS",
+        "SPRING_KAFKA_CONSUMER_BOOTSTRAP_SERVERS": "KAFKA_BOOTSTRAP_SERVERS",
         "SPRING_KAFKA_PROPERTIES_SCHEMA_REGISTRY_URL": "SCHEMA_REGISTRY_URL",
         "MP_MESSAGING_CONNECTOR_SMALLRYE_KAFKA_SCHEMA_REGISTRY_URL": "SCHEMA_REGISTRY_URL",
     }.items():
         assert seen.get(name) == seen[like], (name, done)
-    assert seen["SPRING_KAFKA_CONSUMER_BOOTSTRAP_SERVERS"] == "other:9092", done
-    assert re.findall(r"^ottla: (\w+)", done.stderr, re.MULTILINE) == list(own), done
+    assert sorted(re.findall(r"^ottla: (\w+)", done.stderr, re.MULTILINE)) == list(own), done
     assert "REGISTRY" not in job.shell("ottla run -- env").stdout
 
 
-def test_a_way_of_the_user_to_a_listener_of_their_own_stays(job: Job) -> None:
-    run = "ottla run --override listeners=PLAINTEXT://127.0.0.1:0 -- printenv SPRING_KAFKA_BOOTSTRAP_SERVERS"
-    done = job.shell(run, SPRING_KAFKA_BOOTSTRAP_SERVERS="proxy:9092")
-    assert (done.stdout, "keeps your value" in done.stderr) == ("proxy:9092\n", True), done
-    outer, inner = job.shell(f"ottla run -- sh -c 'echo $KAFKA_BOOTSTRAP_SERVERS; {run}'").stdout.split()
-    assert outer != inner
+def test_no_inherited_address_reaches_the_command_unless_env_sets_it(job: Job) -> None:
+    shared = {
+        "SPRING_KAFKA_BOOTSTRAP_SERVERS": "shared:9092",
+        "SPRING_CLOUD_STREAM_KAFKA_BINDER_BROKERS": "shared",
+        "MP_MESSAGING_OUTGOING_ORDERS_BOOTSTRAP_SERVERS": "shared:9092",
+        "SCHEMA_REGISTRY_URL": "http://shared",
+        "KAFKA_SCHEMA_REGISTRY_URL": "http://shared",
+        "OTTLA_ADMIN_URL": "http://shared",
+        "SPRING_APPLICATION_JSON": '{"spring": {"kafka.bootstrap-servers": "shared:9092"}}',
+        "JAVA_TOOL_OPTIONS": "-Dkafka.bootstrap.servers=shared:9092",
+    }
+    port, registry = nodes.free_ports(2)
+    for options in ("", f"--port {port} --schema-registry {registry}", "--override listeners=PLAINTEXT://127.0.0.1:0"):
+        done = job.shell(f"ottla run {options} -- env", **shared)
+        seen = dict(line.split("=", 1) for line in done.stdout.splitlines())
+        assert done.returncode == 0 and not [name for name in shared if "shared" in seen.get(name, "")], done
+    assert job.shell("ottla run -- env KAFKA_BROKERS=proxy:9092 printenv KAFKA_BROKERS").stdout == "proxy:9092\n"
 
 
 def test_a_failed_command_is_followed_by_warnings_and_failed_requests(job: Job) -> None:
@@ -166,12 +177,12 @@ def test_a_port_in_listeners_is_taken_unless_it_is_the_default(job: Job) -> None
         assert done.returncode == 0 and done.stdout.endswith(f":{port}\n") == (port == chosen), done
 
 
-def test_seeded_records_that_will_expire_are_announced_also_after_a_success(job: Job) -> None:
+def test_seeded_records_with_a_fixed_date_do_not_expire(job: Job) -> None:
     seed = "topics: [{name: old, records: [{value: x, timestamp: 2020-01-01T00:00:00Z}]}]"
     (job.path / "seed.yaml").write_text(seed)
     for count in (1, 3):
-        done = job.shell(f"ottla run --nodes {count} --seed seed.yaml -- true")
-        assert done.returncode == 0 and done.stderr.count("Seeded records will be deleted from topic old") == 1, done
+        done = job.shell(f"ottla run --nodes {count} --seed seed.yaml -- sh -c '{TOPICS} --describe --topic old'")
+        assert done.returncode == 0 and "retention.ms=-1" in done.stdout, done
 
 
 def test_dropped_writes_get_one_warning_and_a_count(job: Job) -> None:

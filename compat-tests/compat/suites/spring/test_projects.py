@@ -25,6 +25,10 @@ def test_boot(stage: Stage) -> None:
     with project.case("a failed test shows its failed request and the UI, although it resets the broker"):
         shown = r"(?s)ottla: Failing.sends failed\n.*failed requests:\n.*INVALID_RECORD.*UI is at http://\S+ for 1 s"
         project.shell(f"OTTLA_UI_ON_FAILURE=1s mvn -B test {QUICK} -Dtest=Failing", code=1, says=shown)
+    with project.case("the annotation's broker and registry replace those of inherited variables"):
+        producer = "SPRING_KAFKA_PRODUCER"
+        shared = f"{producer}_BOOTSTRAP_SERVERS=localhost:1 {producer}_PROPERTIES_SCHEMA_REGISTRY_URL=x"
+        passes(project, f"{shared} mvn -B test {QUICK} -Dtest=OrdersTest,OwnAttributesTest#clientsGetTheRegistry", 3)
     with project.case("a test without the annotation uses the broker of ottla run"):
         passes(project, f"{stage.page['run'].strip()} {QUICK} -Dtest=UnderRun", 1)
 

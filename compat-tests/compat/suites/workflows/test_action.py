@@ -89,6 +89,13 @@ def test_starts_a_broker_that_does_not_see_the_variables_of_the_job(stage: Stage
         assert eventually(lambda: "Kafka Server started" in Path(outputs["log"]).read_text())
 
 
+def test_later_steps_do_not_reach_a_shared_broker_or_registry(stage: Stage) -> None:
+    shared = {"SPRING_KAFKA_PRODUCER_BOOTSTRAP_SERVERS": "shared:9092", "SCHEMA_REGISTRY_URL": "http://shared"}
+    with stage.job(JAVA_OPTS="-Xmx1g\n-Dkafka.brokers=shared:9092", **shared) as job:
+        address = job.uses("v1.2.3", cache.ROOT, start="true")["bootstrap-servers"]
+        assert [job.env[name] for name in [*shared, "JAVA_OPTS"]] == [address, "", f"-Xmx1g -Dkafka.brokers={address}"]
+
+
 def test_starts_a_cluster_that_later_steps_control(stage: Stage) -> None:
     with stage.job() as job:
         job.uses("v1.2.3", start="true", nodes="3")

@@ -23,8 +23,8 @@ The command's environment:
   OTTLA_ADMIN_URL          Set with an admin listener
   OTTLA_CLUSTER_DIR        Set with several nodes, for `ottla cluster kill 2`
 
-The variables of Spring Boot and Quarkus are set too. The command inherits your KAFKA_* variables. The broker ignores \
-them, except for KAFKA_CREATE_TOPICS.
+The variables of Spring Boot and Quarkus are set too, and inherited addresses of brokers and registries are replaced. \
+The command inherits your other KAFKA_* variables. The broker ignores them, except for KAFKA_CREATE_TOPICS.
 
 If the command fails, the broker's warnings, failed requests and diagnoses are printed.
 
@@ -106,12 +106,6 @@ impl RunArguments {
         self.command.len().saturating_sub(1)
     }
 
-    pub(super) fn chooses_broker_port(&self) -> bool {
-        let sets_listeners =
-            self.overrides.iter().any(|text| text.split('=').next().map(str::trim) == Some("listeners"));
-        self.port.is_some_and(|port| port != 0) || sets_listeners
-    }
-
     /// Returns whether the first entry of `listeners` has a deliberately chosen port. 9092 does not count: people write
     /// it out of habit, and concurrent runs must not collide on it.
     pub(super) fn listeners_have_port(&self) -> bool {
@@ -119,9 +113,5 @@ impl RunArguments {
             self.overrides.iter().filter_map(|text| text.split_once('=')).rfind(|(key, _)| key.trim() == "listeners");
         let port = listeners.and_then(|(_, all)| all.split(',').next()?.rsplit(':').next()?.trim().parse::<u16>().ok());
         port.is_some_and(|port| ![0, 9092].contains(&port))
-    }
-
-    pub(super) fn chooses_registry_port(&self) -> bool {
-        self.registry.address().is_some_and(|address| address.rsplit(':').next() != Some("0"))
     }
 }

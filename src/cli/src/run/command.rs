@@ -5,7 +5,8 @@ use super::broker::Broker;
 use super::chaos_report::ChaosReport;
 use super::seeds::Seeds;
 use super::signals::Signals;
-use super::{interim, report, ui_on_failure, variables};
+use super::variables::Addresses;
+use super::{interim, report, ui_on_failure};
 use crate::{chaos, cluster};
 use ottla_os::child::{Terminal, spawn_in_job};
 use ottla_os::shell;
@@ -32,7 +33,9 @@ pub async fn run_command(
     let (program, rest) = arguments.command.split_first().ok_or(io::ErrorKind::InvalidInput)?;
     let mut command = Command::new(shell::find_program(program));
     command.env_remove(crate::environment::STOP_WITH_STDIN_VARIABLE);
-    command.args(rest).envs(variables::BROKER.set_to(bootstrap, arguments.chooses_broker_port()));
+    command.args(rest).env_remove(ADMIN_URL_VARIABLE);
+    let registry = std::fs::read_to_string(broker.dir.join("schema-registry")).ok();
+    Addresses { broker: bootstrap, registry: registry.as_deref().map(str::trim) }.give_to(&mut command);
     if broker.nodes > 1 {
         command.env(cluster::DIR_VARIABLE, &broker.dir);
     }
@@ -44,9 +47,6 @@ pub async fn run_command(
         if arguments.for_tests.chosen().is_ok_and(|chosen| chosen.ui) {
             eprintln!("ottla: the web UI is at {url}/");
         }
-    }
-    if let Ok(urls) = std::fs::read_to_string(broker.dir.join("schema-registry")) {
-        command.envs(variables::REGISTRY.set_to(urls.trim(), arguments.chooses_registry_port()));
     }
     if arguments.for_tests.chosen().is_ok_and(|chosen| chosen.strict) {
         command.env(ottla_base::strict::VARIABLE, "1");

@@ -1,75 +1,206 @@
 //! The variables by which a command, and the frameworks in it, find the broker and the schema registry.
 //!
-//! If the port is picked automatically, an inherited value must refer to another broker, possibly a shared one. It is
-//! replaced, so that tests do not write there. If the user chose the port, the value is kept: it may reach this broker
-//! through a proxy, a second listener, or the host's name inside a container.
+//! An inherited address may be that of a shared broker or registry, so none reaches the command. Addresses are
+//! recognized by how their names end, because frameworks derive a name for each client, channel, binder and profile.
+//! `InheritedAddresses` of the Java package has the same rule.
 
-use std::ffi::OsString;
+use crate::environment::BOOTSTRAP_SERVERS_VARIABLE;
+use serde_json::Value;
+use tokio::process::Command;
 
-/// The variables that hold one address.
-pub struct Names {
-    /// Ottla's own variable, which is replaced without a warning. Quarkus also reads the one for the broker.
-    own: &'static str,
-    frameworks: &'static [&'static str],
-    /// Alternative spellings that would take precedence. They are replaced only if they are set.
-    aliases: &'static [&'static str],
-    /// Overrides for one kind of client. They are kept, because they may refer to a second cluster.
-    per_client: &'static [&'static str],
+const REGISTRY_VARIABLE: &str = "SCHEMA_REGISTRY_URL";
+/// These are set even if they are not inherited. Quarkus reads the first one too.
+const BROKER_VARIABLES: [&str; 2] = [BOOTSTRAP_SERVERS_VARIABLE, "SPRING_KAFKA_BOOTSTRAP_SERVERS"];
+/// Both frameworks hand `schema.registry.url` to Confluent's serializers.
+const REGISTRY_VARIABLES: [&str; 3] = [
+    REGISTRY_VARIABLE,
+    "SPRING_KAFKA_PROPERTIES_SCHEMA_REGISTRY_URL",
+    "MP_MESSAGING_CONNECTOR_SMALLRYE_KAFKA_SCHEMA_REGISTRY_URL",
+];
+/// Spring Boot reads properties from the JSON in this variable.
+const JSON_VARIABLE: &str = "SPRING_APPLICATION_JSON";
+
+const BOOTSTRAP_ENDINGS: [&str; 2] = ["BOOTSTRAPSERVER", "METADATABROKERLIST"];
+/// Other systems have brokers too, so these count only in a name that mentions Kafka.
+const BROKER_ENDINGS: [&str; 9] = [
+    "BROKER",
+    "BROKERLIST",
+    "BROKERURL",
+    "BROKERADDRESS",
+    "BOOTSTRAP",
+    "BOOTSTRAPURL",
+    "BOOTSTRAPADDRESS",
+    "KAFKASERVER",
+    "KAFKAURL",
+];
+const REGISTRY_ENDINGS: [&str; 4] =
+    ["SCHEMAREGISTRYURL", "SCHEMAREGISTRYENDPOINT", "SCHEMAREGISTRYCLIENTENDPOINT", "APICURIOREGISTRYURL"];
+
+#[derive(Clone, Copy, Debug)]
+pub struct Addresses<'a> {
+    pub broker: &'a str,
+    pub registry: Option<&'a str>,
 }
 
-pub const BROKER: Names = Names {
-    own: crate::environment::BOOTSTRAP_SERVERS_VARIABLE,
-    frameworks: &["SPRING_KAFKA_BOOTSTRAP_SERVERS"],
-    aliases: &["SPRING_KAFKA_BOOTSTRAPSERVERS"],
-    per_client: &[
-        "SPRING_KAFKA_ADMIN_PROPERTIES_BOOTSTRAP_SERVERS",
-        "SPRING_KAFKA_CONSUMER_BOOTSTRAP_SERVERS",
-        "SPRING_KAFKA_PRODUCER_BOOTSTRAP_SERVERS",
-        "SPRING_KAFKA_STREAMS_BOOTSTRAP_SERVERS",
-        "MP_MESSAGING_CONNECTOR_SMALLRYE_KAFKA_BOOTSTRAP_SERVERS",
-        "QUARKUS_KAFKA_STREAMS_BOOTSTRAP_SERVERS",
-    ],
-};
+/// What becomes of an inherited value.
+#[derive(Debug, PartialEq, Eq)]
+enum Change {
+    Replace(String),
+    /// The value names a registry, and this run has none.
+    Remove,
+}
 
-/// Both frameworks hand `schema.registry.url` to Confluent's serializers.
-pub const REGISTRY: Names = Names {
-    own: "SCHEMA_REGISTRY_URL",
-    frameworks: &[
-        "SPRING_KAFKA_PROPERTIES_SCHEMA_REGISTRY_URL",
-        "MP_MESSAGING_CONNECTOR_SMALLRYE_KAFKA_SCHEMA_REGISTRY_URL",
-    ],
-    aliases: &[],
-    per_client: &[
-        "SPRING_KAFKA_CONSUMER_PROPERTIES_SCHEMA_REGISTRY_URL",
-        "SPRING_KAFKA_PRODUCER_PROPERTIES_SCHEMA_REGISTRY_URL",
-        "SPRING_KAFKA_STREAMS_PROPERTIES_SCHEMA_REGISTRY_URL",
-    ],
-};
-
-impl Names {
-    /// Returns the variables to set, and warns about inherited ones that are replaced or kept. Values are not printed,
-    /// because a URL may contain a password.
-    pub fn set_to<'a>(&self, address: &'a str, is_port_chosen: bool) -> Vec<(&'static str, &'a str)> {
-        let set_aliases = self.aliases.iter().filter(|name| inherited(name).is_some());
-        let mut names: Vec<_> = self.frameworks.iter().chain(set_aliases).copied().collect();
-        // An enclosing `ottla run` sets all these variables to the same value. That value is not the user's choice.
-        let outer = inherited(self.own);
-        let is_users = |name: &str| inherited(name).is_some_and(|value| value != address && Some(value) != outer);
-        for name in names.iter().filter(|name| is_users(name)) {
-            if is_port_chosen {
-                eprintln!("ottla: {name} keeps your value; unset it to use {address}");
-            } else {
-                eprintln!("ottla: {name} is replaced with {address} for the command");
+impl Addresses<'_> {
+    /// Sets the command's variables, and reports the inherited ones that change. The GitHub action reads those lines.
+    /// Values are not printed, because they may contain passwords.
+    pub fn give_to(self, command: &mut Command) {
+        for (name, value) in std::env::vars_os() {
+            let text = name.to_string_lossy();
+            match self.change_of_variable(&text, &value.to_string_lossy()) {
+                Some(Change::Replace(new)) if value != *new => {
+                    if ![BOOTSTRAP_SERVERS_VARIABLE, REGISTRY_VARIABLE].contains(&&*text) {
+                        eprintln!("ottla: {text} is changed to this run's address");
+                    }
+                    command.env(&name, new);
+                }
+                Some(Change::Remove) => {
+                    eprintln!("ottla: {text} is removed, because this run has no --schema-registry");
+                    command.env_remove(&name);
+                }
+                _ => {}
             }
         }
-        names.retain(|name| !(is_port_chosen && is_users(name)));
-        for name in self.per_client.iter().filter(|name| inherited(name).is_some()) {
-            eprintln!("ottla: {name} keeps your value, so those clients do not use {address}");
+        command.envs(BROKER_VARIABLES.map(|name| (name, self.broker)));
+        command.envs(self.registry.into_iter().flat_map(|url| REGISTRY_VARIABLES.map(|name| (name, url))));
+    }
+
+    fn change_of_variable(self, name: &str, value: &str) -> Option<Change> {
+        if name.eq_ignore_ascii_case(JSON_VARIABLE) {
+            let old: Value = serde_json::from_str(value).ok()?;
+            let new = self.in_json("", &old)?;
+            return (new != old).then(|| Change::Replace(new.to_string()));
         }
-        names.into_iter().chain([self.own]).map(|name| (name, address)).collect()
+        self.change_of(name, value).or_else(|| {
+            let new = String::from_iter(value.split_inclusive(char::is_whitespace).map(|word| self.in_option(word)));
+            (new != value).then_some(Change::Replace(new))
+        })
+    }
+
+    /// `name` is a variable or a property in any spelling, such as `Kafka__BootstrapServers` or `kafka.brokers[0]`.
+    fn change_of(self, name: &str, value: &str) -> Option<Change> {
+        let letters = String::from_iter(name.chars().filter(char::is_ascii_alphabetic)).to_ascii_uppercase();
+        let singular = letters.strip_suffix('S').unwrap_or(&letters);
+        let ends_with = |endings: &[&str]| endings.iter().any(|it| letters.ends_with(it) || singular.ends_with(it));
+        let mentions_kafka = letters.contains("KAFKA") || letters.contains("REDPANDA");
+        let is_address = !value.is_empty() && value.parse::<u32>().is_err() && value.parse::<bool>().is_err();
+        // `controller.quorum.bootstrap.servers` is a setting of brokers.
+        if !is_address || letters.contains("CONTROLLERQUORUM") {
+            None
+        } else if ends_with(&BOOTSTRAP_ENDINGS) || mentions_kafka && ends_with(&BROKER_ENDINGS) {
+            Some(Change::Replace(self.broker.to_owned()))
+        } else {
+            ends_with(&REGISTRY_ENDINGS)
+                .then(|| self.registry.map_or(Change::Remove, |url| Change::Replace(url.into())))
+        }
+    }
+
+    /// Returns `value` with this run's addresses, or `None` if it is removed. `path` has the names that lead to it.
+    fn in_json(self, path: &str, value: &Value) -> Option<Value> {
+        Some(match value {
+            Value::Object(fields) => {
+                let field =
+                    |(name, it): (&String, _)| Some((name.clone(), self.in_json(&format!("{path}.{name}"), it)?));
+                fields.iter().filter_map(field).collect()
+            }
+            Value::Array(items) => items.iter().filter_map(|item| self.in_json(path, item)).collect(),
+            _ => match value.as_str().and_then(|text| self.change_of(path, text)) {
+                Some(Change::Replace(address)) => address.into(),
+                Some(Change::Remove) => return None,
+                None => value.clone(),
+            },
+        })
+    }
+
+    /// Changes a word such as `-Dkafka.bootstrap.servers=shared:9092` of `JAVA_TOOL_OPTIONS` or `MAVEN_OPTS`.
+    fn in_option(self, word: &str) -> String {
+        let is_padding = |letter: char| letter.is_whitespace() || letter == '"' || letter == '\'';
+        let changed = word.split_once('=').and_then(|(option, padded)| {
+            let value = padded.trim_matches(is_padding);
+            Some(match self.change_of(option.trim_matches(is_padding).strip_prefix("-D")?, value)? {
+                Change::Replace(address) => format!("{option}={}", padded.replacen(value, &address, 1)),
+                Change::Remove => String::new(),
+            })
+        });
+        changed.unwrap_or_else(|| word.to_owned())
     }
 }
 
-fn inherited(name: &str) -> Option<OsString> {
-    std::env::var_os(name).filter(|value| !value.is_empty())
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BOTH: Addresses<'_> = Addresses { broker: "own:1", registry: Some("http://own:2") };
+    const NO_REGISTRY: Addresses<'_> = Addresses { registry: None, ..BOTH };
+
+    fn replaced(value: &str) -> Option<Change> {
+        Some(Change::Replace(value.to_owned()))
+    }
+
+    #[test]
+    fn every_spelling_of_a_brokers_address_is_replaced() {
+        for name in [
+            "SPRING_KAFKA_BOOTSTRAPSERVERS",
+            "SPRING_KAFKA_BOOTSTRAP_SERVERS_0_",
+            "SPRING_KAFKA_PRODUCER_BOOTSTRAP_SERVERS",
+            "SPRING_KAFKA_ADMIN_PROPERTIES_BOOTSTRAP_SERVERS",
+            "SPRING_CLOUD_STREAM_KAFKA_STREAMS_BINDER_BROKERS",
+            "MP_MESSAGING_OUTGOING_ORDERS_BOOTSTRAP_SERVERS",
+            "_TEST_QUARKUS_KAFKA_STREAMS_BOOTSTRAP_SERVERS",
+            "KAFKA_PRODUCERS_DEFAULT_BOOTSTRAP_SERVERS",
+            "CAMEL_COMPONENT_KAFKA_BROKERS",
+            "KAFKA_BROKER",
+            "Kafka__BootstrapServers",
+            "kafka.bootstrap.servers",
+        ] {
+            assert_eq!(BOTH.change_of_variable(name, "shared:9092"), replaced("own:1"), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_registrys_address_is_replaced_or_removed() {
+        for name in [
+            "SCHEMA_REGISTRY_URL",
+            "SPRING_KAFKA_PRODUCER_PROPERTIES_SCHEMA_REGISTRY_URL",
+            "SPRING_CLOUD_STREAM_SCHEMAREGISTRYCLIENT_ENDPOINT",
+            "MP_MESSAGING_OUTGOING_ORDERS_APICURIO_REGISTRY_URL",
+        ] {
+            assert_eq!(BOTH.change_of_variable(name, "https://shared"), replaced("http://own:2"), "{name}");
+            assert_eq!(NO_REGISTRY.change_of_variable(name, "https://shared"), Some(Change::Remove), "{name}");
+        }
+    }
+
+    #[test]
+    fn other_variables_stay() {
+        for (name, value) in [
+            ("CELERY_BROKER_URL", "redis://cache"),
+            ("NPM_REGISTRY_URL", "https://packages"),
+            ("KAFKA_CONNECT_URL", "http://connect"),
+            ("KAFKA_NUM_BROKERS", "3"),
+            ("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", "controller:9093"),
+            ("JAVA_TOOL_OPTIONS", "-Xmx1g  -Dkafka.group=a"),
+            (JSON_VARIABLE, r#"{ "server": { "port": 1 } }"#),
+        ] {
+            assert_eq!(NO_REGISTRY.change_of_variable(name, value), None, "{name}");
+        }
+    }
+
+    #[test]
+    fn addresses_inside_a_value_are_replaced() {
+        let options = "-Xmx1g '-Dspring.kafka.bootstrap-servers=a:1,b:2' -Dschema.registry.url=http://c -Dd=e";
+        let expected = "-Xmx1g '-Dspring.kafka.bootstrap-servers=own:1' -Dd=e";
+        assert_eq!(NO_REGISTRY.change_of_variable("JAVA_TOOL_OPTIONS", options), replaced(expected));
+        let json = r#"{"a":1,"spring":{"kafka":{"bootstrap-servers":["a:1"],"properties.schema.registry.url":"c"}}}"#;
+        let expected = r#"{"a":1,"spring":{"kafka":{"bootstrap-servers":["own:1"]}}}"#;
+        assert_eq!(NO_REGISTRY.change_of_variable(JSON_VARIABLE, json), replaced(expected));
+    }
 }

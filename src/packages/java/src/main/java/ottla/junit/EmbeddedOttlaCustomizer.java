@@ -37,9 +37,11 @@ final class EmbeddedOttlaCustomizer implements ContextCustomizer {
     /** The system properties name the newest broker of the JVM. A cached context has to keep its own, at their rank. */
     private void addProperties(MutablePropertySources sources, EmbeddedOttlaBroker broker) {
         Map<String, Object> properties = new HashMap<>(broker.addressProperties());
-        if (annotation.schemaRegistry()) {
-            properties.put(REGISTRY_URL, broker.schemaRegistryUrl());
+        String registryUrl = annotation.schemaRegistry() ? broker.schemaRegistryUrl() : null;
+        if (registryUrl != null) {
+            properties.put(REGISTRY_URL, registryUrl);
         }
+        InheritedAddresses.replace(sources, broker.getBrokersAsString(), registryUrl);
         var source = new MapPropertySource("embeddedOttla", properties);
         if (sources.contains(StandardEnvironment.SYSTEM_PROPERTIES_PROPERTY_SOURCE_NAME)) {
             sources.addBefore(StandardEnvironment.SYSTEM_PROPERTIES_PROPERTY_SOURCE_NAME, source);
