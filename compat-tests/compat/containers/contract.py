@@ -63,9 +63,10 @@ def a_second_build_has_the_same_bytes() -> None:
 
 @case
 def a_binary_that_cannot_run_in_the_image_is_refused() -> None:
-    for binary in ("/bin/ls", "/dev/null"):
+    Path("needy").write_bytes(Path("/bin/ls").read_bytes().replace(b"libc.so.6", b"libq.so.6"))
+    for binary, reason in (("needy", "needs libq.so.6"), ("/dev/null", "is not a Linux program")):
         done = engine.attempt(cache.ROOT / "scripts" / "image", "--binary", binary, "--output", "refused.tar")
-        assert done.returncode == 1 and "is not a static Linux program" in done.stdout, done.stdout
+        assert done.returncode == 1 and reason in done.stdout, done.stdout
 
 
 @case
