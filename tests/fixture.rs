@@ -11,11 +11,14 @@ use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::ids::Uuid;
+use ottla_base::ids::{random_uuid, uuid_to_text};
+use ottla_base::rng::Rng;
 use ottla_broker::boot::{Options, RunningNode};
 use ottla_broker::limits::waits::WAIT_MS_MIN_VARIABLE;
 use ottla_protocol::generated::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use ottla_record::batch::{BatchBuilder, BatchError, Record, for_each_record, stored_batches};
 use socket2::{Domain, Socket, Type};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -81,14 +84,18 @@ impl Broker {
     }
 
     /// Options of a node whose data is in `dir`: a properties file for a combined node, and `settings` on the command
-    /// line.
+    /// line. Unless it has data, `CLUSTER_ID` lets it format itself.
     pub fn options(dir: &Path, settings: &[&str]) -> Options {
         let file = dir.join("server.properties");
         let data = dir.join("data");
         let own = format!("log.dirs={}\n{COMBINED}", data.display());
         std::fs::write(&file, own).unwrap();
         let overrides = ALWAYS.iter().chain(settings).map(|s| (*s).to_owned()).collect();
-        Options { properties: Some(file), overrides, ..Options::default() }
+        // The id follows from `dir`, so that it is the same after a restart with other log directories.
+        let mut rng = Rng::from_seed(BuildHasherDefault::<DefaultHasher>::new().hash_one(dir));
+        let cluster_id = ("CLUSTER_ID".to_owned(), uuid_to_text(random_uuid(&mut rng)));
+        let environment = Vec::from_iter((!data.join("meta.properties").exists()).then_some(cluster_id));
+        Options { properties: Some(file), overrides, environment, ..Options::default() }
     }
 
     /// Returns the running node.
@@ -139,8 +146,8 @@ pub fn keep_default_waits(options: &mut Options) {
     options.environment.insert(0, (WAIT_MS_MIN_VARIABLE.to_owned(), "0".to_owned()));
 }
 
-/// Runs `body` in a child process with its own temporary directory, so that it may change process-wide state. `test` is
-/// the full name of the calling test, which the child runs again.
+/// Runs `body` in a child process with its own temporary and state directories, so that it may change process-wide
+/// state. `test` is the full name of the calling test, which the child runs again.
 pub fn in_own_process(test: &str, body: impl FnOnce()) {
     const IS_CHILD: &str = "OTTLA_TEST_IS_CHILD";
     if std::env::var_os(IS_CHILD).is_some() {
@@ -149,6 +156,7 @@ pub fn in_own_process(test: &str, body: impl FnOnce()) {
     let dir = tempfile::tempdir().unwrap();
     let mut command = std::process::Command::new(std::env::current_exe().unwrap());
     command.args([test, "--exact", "--nocapture"]).env(IS_CHILD, "1");
+    command.env(ottla_os::locations::STATE_DIR_VARIABLE, dir.path().join("state"));
     let output = command.env(ottla_os::shell::TEMP_DIR_VARIABLE, dir.path()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     assert!(String::from_utf8_lossy(&output.stdout).contains(" 1 passed"), "no test is named {test}");

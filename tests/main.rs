@@ -12,6 +12,7 @@ mod consumer_groups;
 mod controller_listener;
 mod controls;
 mod cycles;
+mod default_dir;
 mod disks;
 mod docs;
 mod dynamic_configs;

@@ -15,7 +15,6 @@ use ottla_record::generated::metadata::{AccessControlEntryRecord, MetadataRecord
 use ottla_storage::log_dirs::meta_properties::MetaProperties;
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -81,12 +80,12 @@ fn the_command_line_wins_over_the_environment_and_that_over_the_file() {
         let file = options.properties.clone().unwrap();
         let text = std::fs::read_to_string(&file).unwrap();
         std::fs::write(&file, format!("{text}num.partitions={file_value}\nno.such.key=1\n")).unwrap();
-        options.environment = vec![
+        options.environment.extend([
             ("KAFKA_HOME".into(), "/opt/kafka".into()),
             ("KAFKA_PORT".into(), "tcp://10.0.0.1:9092".into()),
             ("KAFKA_HEAP_OPTS".into(), "-Xmx1G".into()),
             ("NUM_PARTITIONS".into(), "99".into()),
-        ];
+        ]);
         options.environment.extend(environment.map(|v| ("KAFKA_NUM_PARTITIONS".to_owned(), v.to_owned())));
         options.overrides.extend(flag.map(|v| format!("num.partitions={v}")));
         let node = start(options).unwrap();
@@ -155,11 +154,12 @@ fn a_directory_that_cannot_be_made_or_is_no_log_directory_is_rejected() {
 #[test]
 fn a_node_whose_cluster_has_other_controllers_has_to_be_formatted_first() {
     let dir = tempfile::tempdir().unwrap();
+    let without_id = |settings| refused_with(Options { environment: vec![], ..Broker::options(dir.path(), settings) });
     let only = ["process.roles=broker", "listeners=PLAINTEXT://127.0.0.1:0"];
-    assert_says(&refused(dir.path(), &only), &["meta.properties", "ottla format", "the same CLUSTER_ID"]);
+    assert_says(&without_id(&only), &["meta.properties", "ottla format", "CLUSTER_ID"]);
     refused(dir.path(), &["process.roles=king"]);
     let voters = ["controller.quorum.bootstrap.servers=", "controller.quorum.voters=1@127.0.0.1:1,2@127.0.0.1:2"];
-    assert_says(&refused(dir.path(), &voters), &["meta.properties", "ottla format"]);
+    assert_says(&without_id(&voters), &["meta.properties", "ottla format"]);
     // A node with an empty volume must not bootstrap a second quorum.
     let dynamic = ["controller.quorum.bootstrap.servers=kafka-0.example:9093"];
     assert_says(&refused(dir.path(), &dynamic), &["meta.properties", "ottla format"]);
@@ -450,22 +450,6 @@ fn a_signal_ends_a_node_that_is_still_starting() {
         // handlers.
         assert_eq!(process.wait().unwrap().code(), Some(code));
     }
-}
-
-#[test]
-fn the_default_directory_becomes_private_except_in_the_image() {
-    in_own_process("startup::the_default_directory_becomes_private_except_in_the_image", || {
-        let [dir, volume] = ["ottla-logs", "volume"].map(|name| std::env::temp_dir().join(name));
-        std::fs::create_dir(&dir).unwrap();
-        std::fs::set_permissions(&dir, std::fs::Permissions::from_mode(0o775)).unwrap();
-        let of_image = vec![(ottla_base::config::VOLUME_VARIABLE.to_owned(), volume.display().to_string())];
-        for (environment, mode) in [(of_image, 0o775), (Vec::new(), 0o700)] {
-            let overrides = vec!["listeners=PLAINTEXT://127.0.0.1:0".to_owned()];
-            Broker::of(Options { overrides, environment, ..Options::default() }).stop();
-            assert!(dir.join("meta.properties").exists());
-            assert_eq!(dir.metadata().unwrap().permissions().mode() & 0o777, mode);
-        }
-    });
 }
 
 fn options_with_port(dir: &Path, port: u16) -> Options {

@@ -29,7 +29,7 @@ def shell(script: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
             ["bash", "-c", script],
             cwd=home,
-            env={"PATH": f"{home}:{os.environ['PATH']}", "TMPDIR": home},
+            env={"PATH": f"{home}:{os.environ['PATH']}", "TMPDIR": home, "XDG_STATE_HOME": home},
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,

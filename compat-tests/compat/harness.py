@@ -43,7 +43,7 @@ class Process:
         self.home, self.words = home, words
         passed_on = ("PATH", "OTTLA_TEST_WAIT_MS_MIN", "OTTLA_TEST_CGROUP_ROOT")
         inherited = {name: os.environ[name] for name in passed_on if name in os.environ}
-        self.variables = {**inherited, "TMPDIR": str(home), **variables}
+        self.variables = {**inherited, "TMPDIR": str(home), "XDG_STATE_HOME": str(home), **variables}
         self.running: subprocess.Popen[bytes] | None = None
 
     def launch(self) -> Self:

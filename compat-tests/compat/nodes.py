@@ -286,9 +286,14 @@ class Ottla(Node):
         if self.controller is None:
             self.controller = f"127.0.0.1:{free_ports(1)[0]}"
         self.properties = self.write_properties(self.bootstrap, self.controller)
-        # A node alone formats itself.
-        if (self.voters or self.format) and not (self.data / "meta.properties").exists():
-            cache.command([self.binary, "format", "-t", CLUSTER_ID, "-c", self.properties, *(self.format or self.initial_voters())])
+        if self.voters or self.format:
+            if not (self.data / "meta.properties").exists():
+                cache.command([self.binary, "format", "-t", CLUSTER_ID, "-c", self.properties, *(self.format or self.initial_voters())])
+        elif not any(self.directory.glob("*/meta.properties")):
+            # Each single node is a cluster with its own id. If this fails, the directories are formatted already, or the node
+            # reports the same cause when it starts.
+            id = base64.urlsafe_b64encode(b"o" + os.urandom(15)).decode().rstrip("=")
+            subprocess.run([self.binary, "format", "-t", id, "-c", self.properties, *self.initial_voters()], capture_output=True)
         self.ready_file = self.directory / "ready"
         self.ready_file.unlink(missing_ok=True)
 

@@ -35,6 +35,7 @@ class Process:
         self.ready = self.scratch / "ready"
         clean = {k: v for k, v in os.environ.items() if not k.startswith("KAFKA_")}
         self.environment = {**clean, "TMPDIR": str(self.scratch), **(env or {})}
+        self.environment["XDG_STATE_HOME"] = self.environment["TMPDIR"]
         self.command = [str(nodes.ottla_binary()), *map(str, args), "--ready-file", str(self.ready)]
         self.start()
 
@@ -154,13 +155,17 @@ def main():
             report.check(f"log line {wanted}", re.search(wanted, log), log[-800:])
         odd = [line for line in log.splitlines() if not LINE.match(line)]
         report.check("every line has Kafka's layout", not odd, odd[:3])
-        report.check("data is in ottla-logs under the temporary directory", (process.scratch / "ottla-logs" / "meta.properties").exists(),
+        report.check("data is in ottla-logs under the state directory", (process.scratch / "ottla-logs" / "meta.properties").exists(),
                      list(process.scratch.iterdir()))
         if why := capabilities.why_no_proc():
             report.cannot_run("libraries and CPU time of an idle node", why)
         else:
-            libraries = re.findall(r"/\S+\.so\b", Path(f"/proc/{process.process.pid}/maps").read_text())
-            report.check("it uses no library of the machine", not libraries, set(libraries))
+            libraries = set(re.findall(r"/([^/\s]+)\.so\b", Path(f"/proc/{process.process.pid}/maps").read_text()))
+            others = [name for name in libraries if not re.fullmatch(r"ld-linux.*|lib(c|m|dl|rt|pthread|gcc_s|nss_\w+|resolv)(-[\d.]+)?", name)]
+            report.check("it uses no library of the machine but the C runtime", not others, others)
+            # A static glibc would crash in the modules of nsswitch.conf. musl loads none.
+            has_glibc = b"/etc/nsswitch.conf" in nodes.ottla_binary().read_bytes()
+            report.check("glibc is not linked statically", not has_glibc, "the binary has glibc's name service")
             before = nodes.cpu_seconds(process.process.pid)
             time.sleep(3)
             used = (nodes.cpu_seconds(process.process.pid) - before) / 3

@@ -134,5 +134,5 @@ def launched(arguments: first_use.Command, admin_port: int | None = None) -> Ite
     with tempfile.TemporaryDirectory(prefix="ottla-compat-ready-") as directory:
         ready_file = Path(directory) / "ready"
         admin = ["--admin-listener", f"127.0.0.1:{admin_port}"] if admin_port else []
-        with first_use.running([nodes.ottla_binary(), *arguments, *admin, "--ready-file", ready_file], {"TMPDIR": directory}) as program:
+        with first_use.running([nodes.ottla_binary(), *arguments, *admin, "--ready-file", ready_file], {"TMPDIR": directory, "XDG_STATE_HOME": directory}) as program:
             yield Broker(program, ready_file, admin_port)

@@ -33,7 +33,7 @@ class Run:
         # $EACH comes first, because its values may have other placeholders.
         self.values = {"$EACH": "", "$DIR": str(self.dir), "$PORT": self.port, "$NEXT_PORT": str(int(self.port) + 1), "$BINARY": str(nodes.ottla_binary())}
         inherited = {k: v for k, v in os.environ.items() if not k.startswith(("KAFKA_", "OTTLA_", "CLUSTER_ID"))}
-        self.env = {**inherited, "TMPDIR": str(self.dir), **{k: self.fill(v) for k, v in entry.get("env", {}).items()}}
+        self.env = {**inherited, "TMPDIR": str(self.dir), "XDG_STATE_HOME": str(self.dir), **{k: self.fill(v) for k, v in entry.get("env", {}).items()}}
         for name, text in {**files, **entry.get("files", {})}.items():
             (self.dir / name).write_text(self.fill(text))
 

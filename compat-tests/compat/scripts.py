@@ -49,7 +49,7 @@ class Home:
 
     def __init__(self, path: Path) -> None:
         self.path, self.report, self.ottla = path, summary.Report("scripts"), str(nodes.ottla_binary().resolve())
-        self.environment = {"PATH": f"{path}/bin:{os.environ['PATH']}", "TMPDIR": str(path)}
+        self.environment = {"PATH": f"{path}/bin:{os.environ['PATH']}", "TMPDIR": str(path), "XDG_STATE_HOME": str(path)}
 
     def run(self, *command: str, **variables: str) -> Ran:
         return subprocess.run(command, cwd=self.path, env=self.environment | variables, capture_output=True, text=True,

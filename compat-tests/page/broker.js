@@ -37,7 +37,7 @@ class Broker {
   constructor(args, settings = []) {
     const place = args.includes('cluster') ? [] : ['--ephemeral', '--port', '0']
     this.args = [...args, ...place, '--ui', ...[...SETTINGS, ...settings].flatMap(it => ['--override', it])]
-    this.env = { PATH: process.env.PATH, TMPDIR: this.directory, OTTLA_CLUSTER_DIR: path.join(this.directory, 'cluster') }
+    this.env = { PATH: process.env.PATH, TMPDIR: this.directory, XDG_STATE_HOME: this.directory, OTTLA_CLUSTER_DIR: path.join(this.directory, 'cluster') }
     if (args.includes('--schema-registry')) this.env.OTTLA_SCHEMA_REGISTRY_FILE = path.join(this.directory, 'registry')
     running.add(this)
   }

@@ -123,7 +123,7 @@ def idle_memory(binary: Path, environment: Mapping[str, str] = os.environ) -> Me
         ready, log = Path(scratch, "ready"), Path(scratch, "log")
         command = [str(binary), "--override", "listeners=PLAINTEXT://127.0.0.1:0", "--ready-file", str(ready)]
         env = {name: value for name, value in environment.items() if not name.startswith("KAFKA_")}
-        env["TMPDIR"] = scratch
+        env["TMPDIR"] = env["XDG_STATE_HOME"] = scratch
         with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=env) as node:
             try:
                 deadline = time.monotonic() + 60

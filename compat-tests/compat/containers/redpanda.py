@@ -173,6 +173,9 @@ def data_stays_in_redpandas_volume() -> None:
     assert "kept" in start(options=volume).shell("rpk topic list").split()
     written_by_redpanda = mounted("/var/lib/redpanda/data", {"redpanda": ""})
     expect_refusal(create("redpanda", "start", options=written_by_redpanda), "contains Redpanda's data")
+    has_data = mounted("/var/lib/kafka/data", {"meta.properties": ""})
+    elsewhere = create("redpanda", "start", env=["KAFKA_LOG_DIRS=/tmp/new"], options=has_data)
+    expect_refusal(elsewhere, "would start without data")
 
 
 def data_stays_on_a_volume_without_a_mount() -> None:

@@ -30,7 +30,7 @@ def supervise(name: str, suite: Suite, options: Namespace, arguments: list[str])
     home = Path(tempfile.mkdtemp(prefix="ottla-"))
     # Some cases, and apt, run programs as another user.
     home.chmod(0o711)
-    os.environ["TMPDIR"] = tempfile.tempdir = str(home)
+    os.environ["TMPDIR"] = os.environ["XDG_STATE_HOME"] = tempfile.tempdir = str(home)
     # An interrupted run keeps the files too, because earlier cases may have failed.
     keeps_files = True
     # With this variable, the nodes and clusters of harness.py keep their files after a failure.

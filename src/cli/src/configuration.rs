@@ -12,8 +12,8 @@ use std::process::ExitCode;
 pub struct Configuration {
     /// A Kafka server.properties file.
     ///
-    /// Without it, a single node listens on localhost:9092, and stores its data in ottla-logs in the temporary
-    /// directory.
+    /// Without it, a single node listens on localhost:9092, and stores its data in ottla-logs in the user's state
+    /// directory, such as ~/.local/state.
     #[arg(value_name = "server.properties")]
     pub properties: Option<PathBuf>,
 

@@ -10,12 +10,21 @@ use ottla_broker::boot::Options;
 use ottla_controller::storage_tool::voters::DynamicVoters;
 use ottla_controller::storage_tool::{Formatter, Refused, features, info};
 use ottla_metadata::MetadataVersion;
+use ottla_storage::log_dirs::MetaPropertiesEnsemble;
 use ottla_tools::argparse::{self, Given, Stop};
 use ottla_tools::failure::exit_code;
 use ottla_tools::generated::STORAGE;
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+
+const OWN_FORMAT_HELP: &str = "\
+\x20 --override KEY=VALUE   Sets a property, as when starting the node. Can be
+                         repeated, and makes --config optional.
+
+With --standalone, --cluster-id is optional. The default is the id of directories
+that are formatted already, or else CLUSTER_ID, or else a new one.
+";
 
 /// Runs `kafka-storage …`, which reads its configuration only from the file.
 pub fn run_as_script(arguments: &[String]) -> ExitCode {
@@ -28,12 +37,14 @@ pub fn run_as_script(arguments: &[String]) -> ExitCode {
 /// Runs `ottla COMMAND …`, which also reads `KAFKA_*` variables, as a node does.
 pub fn run(command: &str, arguments: &[String]) -> ExitCode {
     let renamed = |text: &str| text.replacen(STORAGE.name, "ottla", 1);
-    match argparse::parse_with_files(&STORAGE, &[&[command.to_owned()], arguments].concat()) {
-        Ok(given) => {
-            execute_and_print(&given, Options { environment: crate::environment::variables(), ..Options::default() })
-        }
+    let (words, overrides) = with_own_options(command, arguments);
+    match argparse::parse_with_files(&STORAGE, &words) {
+        Ok(given) => execute_and_print(
+            &given,
+            Options { environment: crate::environment::variables(), overrides, ..Options::default() },
+        ),
         Err(Stop::Help(syntax)) => {
-            let help = with_own_note(syntax.help).unwrap_or_else(|| syntax.help.to_owned());
+            let help = with_own_note(syntax.help).map_or_else(|| syntax.help.to_owned(), |help| help + OWN_FORMAT_HELP);
             // The reader may have closed the pipe.
             let _ = std::io::stdout().write_all(renamed(&help).as_bytes());
             ExitCode::SUCCESS
@@ -43,6 +54,40 @@ pub fn run(command: &str, arguments: &[String]) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Returns the words for Kafka's parser, and the values of `--override`, which only `ottla format` has.
+///
+/// That parser requires the file and the cluster id. Where `ottla format` does not, an empty value stands for a
+/// missing option, and a given one follows it and so takes precedence.
+fn with_own_options(command: &str, arguments: &[String]) -> (Vec<String>, Vec<String>) {
+    let (mut words, mut overrides) = (vec![command.to_owned()], Vec::new());
+    if command != "format" {
+        return ([&words, arguments].concat(), overrides);
+    }
+    let mut rest = arguments.iter();
+    while let Some(word) = rest.next() {
+        let value =
+            if word == "--override" { rest.next().map(String::as_str) } else { word.strip_prefix("--override=") };
+        match value {
+            Some(value) => overrides.push(value.to_owned()),
+            None => words.push(word.clone()),
+        }
+    }
+    let is_standalone = words.iter().any(|word| word == "--standalone" || word == "-s");
+    for (flag, is_optional) in [("--cluster-id", is_standalone), ("--config", !overrides.is_empty())] {
+        if is_optional {
+            words.splice(1..1, [flag.to_owned(), String::new()]);
+        }
+    }
+    (words, overrides)
+}
+
+/// Formats a node's directories, and prints nothing. `arguments` are those of `ottla format`.
+pub fn format_quietly(arguments: &[&str], options: &Options) -> Result<(), Refused> {
+    let words = Vec::from_iter(["format", "--config", ""].iter().chain(arguments).map(|word| (*word).to_owned()));
+    let given = argparse::parse(&STORAGE, &words).map_err(|_| Refused(format!("invalid arguments: {words:?}")))?;
+    execute(&given, options.clone(), &mut String::new(), &mut String::new()).map(drop)
 }
 
 /// Replaces the note in Kafka's help that no earlier release can use the formatted directory. That restriction does not
@@ -75,7 +120,7 @@ fn execute_and_print(given: &Given, options: Options) -> ExitCode {
 fn execute(given: &Given, options: Options, out: &mut String, log: &mut String) -> Result<bool, Refused> {
     match given.command() {
         "random-uuid" => {
-            out.push_str(&uuid_to_text(random_uuid(&mut Rng::from_entropy())));
+            out.push_str(&new_id());
             out.push('\n');
         }
         "version-mapping" => out.push_str(&features::version_mapping(given.value("--release-version"))?),
@@ -84,15 +129,37 @@ fn execute(given: &Given, options: Options, out: &mut String, log: &mut String) 
             let config = configuration(given, options)?;
             return Ok(info(&DiskStorage::new(SyncMode::Durable), &directories(&config), out));
         }
-        "format" => format(given, &configuration(given, options)?, out, log)?,
+        "format" => {
+            let of_variable = options.environment.iter().find(|(name, id)| name == "CLUSTER_ID" && !id.is_empty());
+            let of_variable = of_variable.map(|(_, id)| id.clone());
+            let is_script = options.ignores_variables;
+            let config = configuration(given, options)?;
+            let cluster_id = match given.value("--cluster-id").unwrap_or_default() {
+                "" if given.has("--standalone") && !is_script => {
+                    formatted_cluster_id(&config).or(of_variable).unwrap_or_else(new_id)
+                }
+                id => id.to_owned(),
+            };
+            format(given, &config, cluster_id, out, log)?;
+        }
         other => return Err(Refused(format!("Unknown command {other}"))),
     }
     Ok(true)
 }
 
 fn configuration(given: &Given, options: Options) -> Result<BrokerConfig, Refused> {
-    let options = Options { properties: given.value("--config").map(PathBuf::from), ..options };
+    let file = given.value("--config").filter(|path| !path.is_empty() || options.ignores_variables);
+    let options = Options { properties: file.map(PathBuf::from).or(options.properties), ..options };
     ottla_broker::boot::configuration(&options).map_err(|error| Refused(error.to_string()))
+}
+
+pub fn new_id() -> String {
+    uuid_to_text(random_uuid(&mut Rng::from_entropy()))
+}
+
+fn formatted_cluster_id(config: &BrokerConfig) -> Option<String> {
+    let (storage, metadata_dir) = (DiskStorage::new(SyncMode::Durable), Path::new(&config.metadata_log_dir));
+    MetaPropertiesEnsemble::load(&storage, &directories(config), metadata_dir).cluster_id().map(str::to_owned)
 }
 
 /// All of a node's directories.
@@ -111,7 +178,13 @@ fn is_sole_voter_in_image(config: &BrokerConfig) -> bool {
         && matches!(&config.quorum.voters[..], [only] if only.node_id == config.node_id)
 }
 
-fn format(given: &Given, config: &BrokerConfig, out: &mut String, log: &mut String) -> Result<(), Refused> {
+fn format(
+    given: &Given,
+    config: &BrokerConfig,
+    cluster_id: String,
+    out: &mut String,
+    log: &mut String,
+) -> Result<(), Refused> {
     const VOTERS: &str = keys::CONTROLLER_QUORUM_VOTERS.name;
     let mut rng = Rng::from_entropy();
     let unstable = config.values.of(keys::UNSTABLE_FEATURE_VERSIONS_ENABLE);
@@ -152,7 +225,7 @@ fn format(given: &Given, config: &BrokerConfig, out: &mut String, log: &mut Stri
     let formatter = Formatter {
         node_id: config.node_id,
         is_controller: config.roles.controller,
-        cluster_id: given.value("--cluster-id").unwrap_or_default().to_owned(),
+        cluster_id,
         directories: directories(config),
         metadata_log_dir: PathBuf::from(&config.metadata_log_dir),
         release,

@@ -81,7 +81,7 @@ def built(build: Callable[[], Command]) -> Iterator[Command]:
 def ottla_run(case: Case, flags: list[str], command: Command, **variables: str) -> Outcome:
     home, begin = case.directory(), time.monotonic()
     line: Command = [nodes.ottla_binary(), "run", *flags, "--log=broker.log", "sh", "-c", SAVE_REPORT, "sh", *command]
-    environment = {"PATH": os.environ["PATH"], "TMPDIR": str(home), **variables}
+    environment = {"PATH": os.environ["PATH"], "TMPDIR": str(home), "XDG_STATE_HOME": str(home), **variables}
     program = case.enter(ClientProcess(line, home / "output", cwd=home, env=environment))
     note = ""
     try:

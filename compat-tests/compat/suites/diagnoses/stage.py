@@ -185,7 +185,7 @@ class DiagnosedBroker:
         """Starts `ottla run`, whose command lasts until `end_run`."""
         self.run = subprocess.Popen(
             [nodes.ottla_binary(), "run", *options, *declared(topic), "--", *HOLDER],
-            env={"PATH": os.environ["PATH"], "TMPDIR": str(self.home)},
+            env={"PATH": os.environ["PATH"], "TMPDIR": str(self.home), "XDG_STATE_HOME": str(self.home)},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,

@@ -108,6 +108,7 @@ def environment_of_a_user(home: Path) -> dict[str, str]:
         **{key: value for key, value in os.environ.items() if not key.startswith(("OTTLA_", "KAFKA_", "PYTHONPATH"))},
         "PATH": f"{home}/bin:{os.environ['PATH']}",
         "TMPDIR": str(home),
+        "XDG_STATE_HOME": str(home),
         **cache.GO_VARIABLES,
         "JAVA_TOOL_OPTIONS": " ".join(jdk.FLAGS),
         "PIP_DISABLE_PIP_VERSION_CHECK": "1",

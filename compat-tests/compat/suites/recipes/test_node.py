@@ -12,6 +12,8 @@ from compat.waiting import eventually
 
 from .stage import BLOCKS, Machine, Running, read_next, write
 
+FORMAT = "ottla format -c server.properties --standalone"
+
 
 def served_certificate(authority: Path, port: int) -> bytes | None:
     """Returns the port's certificate. Like Go's client, this does not accept the common name as the host name."""
@@ -63,6 +65,7 @@ def test_a_copy_leaves_the_original_alone_and_can_be_restored(home: Path) -> Non
     machine, address = Machine(home / "single", DIRS="/var/lib/ottla /var/lib/ottla-metadata"), "localhost:9092"
     packaged = (cache.ROOT / "src/packages/debian/server.properties").read_text()
     (machine.path / "server.properties").write_text(f"{packaged}metadata.log.dir=/var/lib/ottla-metadata\n")
+    machine.run(FORMAT)
     topics = "kafka-topics --exclude-internal --bootstrap-server"
     with Running(machine):
         machine.run(write(address, "kept", "first"))
@@ -101,6 +104,7 @@ def test_a_node_starts_again_and_again_on_a_disk_that_is_full(home: Path) -> Non
         f"process.roles=broker,controller\nnode.id=1\nlog.dirs={machine.path}/data\ncontroller.listener.names=CONTROLLER\n"
         "listeners=PLAINTEXT://b:9192,CONTROLLER://b:9193\ncontroller.quorum.bootstrap.servers=b:9193\n"
     )
+    machine.run(FORMAT)
     fill = "if cat /dev/zero >>data/ballast; then exit 1; fi\n"
     with Running(machine):
         machine.run(write("b:9192", "orders", "kept") + fill)

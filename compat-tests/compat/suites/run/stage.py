@@ -28,6 +28,7 @@ class Job:
         self.temporary.mkdir()
         (path / "ottla").symlink_to(nodes.ottla_binary().resolve())
         self.environment = {"PATH": f"{path}:{os.environ['PATH']}", "TMPDIR": str(self.temporary)}
+        self.environment["XDG_STATE_HOME"] = str(self.temporary)
 
     def shell(self, script: str, **variables: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(

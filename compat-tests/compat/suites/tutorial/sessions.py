@@ -82,7 +82,8 @@ class Reader:
             return subprocess.Popen(
                 ["bash", "-o", "pipefail", "-c", command],
                 cwd=self.home,
-                env={"PATH": f"{self.home}:{os.environ['PATH']}", "TMPDIR": str(self.home / "tmp")},
+                env={"PATH": f"{self.home}:{os.environ['PATH']}"}
+                | dict.fromkeys(("TMPDIR", "XDG_STATE_HOME"), str(self.home / "tmp")),
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,

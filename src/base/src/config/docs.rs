@@ -3,7 +3,7 @@
 //! `OTTLA_UPDATE=1 cargo test -p ottla-base configuration_page` (scripts/configuration-page) writes it.
 
 use super::def::{Default, DynamicMode};
-use super::layers::SAMPLE;
+use super::layers::{SAMPLE, WITHOUT_FILE};
 use super::*;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -107,9 +107,11 @@ fn default(def: &ConfigDef) -> String {
         Default::Text(text) => format!("`{text}`"),
     };
     if def.scope == Scope::Broker {
-        let without_file = SAMPLE.iter().find(|(key, _)| *key == def.name).map(|(_, value)| format!("`{value}`"));
-        if let Some(value) = without_file.filter(|value| *value != text) {
-            let _ = write!(text, "; without a file {value}");
+        for (values, case) in [(WITHOUT_FILE, "without a file"), (SAMPLE, "on a development node")] {
+            let own = values.iter().find(|(key, _)| *key == def.name).map(|(_, value)| format!("`{value}`"));
+            if let Some(value) = own.filter(|value| *value != text) {
+                let _ = write!(text, "; {case} {value}");
+            }
         }
     } else if !def.synonyms.is_empty() {
         let names: Vec<String> = def.synonyms.iter().map(|synonym| format!("`{}`", synonym.name)).collect();

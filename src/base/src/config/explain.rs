@@ -127,6 +127,7 @@ fn of_table(config: &BrokerConfig, def: &'static ConfigDef) -> Explained {
         "controller.quorum.election.timeout.ms" if config.quorum.election_timeout_ms.is_none() => {
             (value, Some("until it is set, the quorum uses its built-in timeout: 500 to 1000 ms".to_owned()))
         }
+        "process.roles" if config.settings.is_development() => (value, Some("this is a development node".to_owned())),
         _ if origin == Origin::Default => (value, None),
         _ => (value, effect_note(def)),
     };

@@ -1,5 +1,5 @@
-//! Where a node's settings come from: Kafka's defaults < (without a file: [`SAMPLE`]) < the file < `KAFKA_*` variables
-//! < `--override` < `--port`.
+//! Where a node's settings come from: Kafka's defaults < Ottla's ([`WITHOUT_FILE`], [`SAMPLE`]) < the file < `KAFKA_*`
+//! variables < `--override` < `--port`.
 //!
 //! Pure: the file's bytes, the environment and the overrides are handed in. Each setting keeps its [`Origin`], so that
 //! an error can say where the value was set.
@@ -8,23 +8,26 @@ use super::def::{self, ConfigDef, Scope, Type};
 use super::properties::{self, Property};
 use super::secrets::is_secret;
 use super::table;
-use super::value::ConfigError;
+use super::value::{ConfigError, list_entries, parse_host_port};
 use crate::strict::{Leniency, Strictness};
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 const SETS_NOTHING: &str = "sets nothing";
 
-/// The settings used without a configuration file, where they differ from Kafka's defaults: Kafka's sample
-/// `server.properties` without its controller listener (a quorum of one needs none). `log.dirs` is added by the caller,
-/// which knows the temporary directory.
-pub const SAMPLE: &[(&str, &str)] = &[
+/// What a node without a configuration file needs in order to start. The caller adds `log.dirs`.
+pub const WITHOUT_FILE: &[(&str, &str)] = &[
     ("process.roles", "broker,controller"),
     ("node.id", "1"),
     ("listeners", "PLAINTEXT://localhost:9092"),
     ("advertised.listeners", "PLAINTEXT://localhost:9092"),
     ("inter.broker.listener.name", "PLAINTEXT"),
+];
+
+/// The rest of Kafka's sample `server.properties`, which a single development node without a file has too.
+pub const SAMPLE: &[(&str, &str)] = &[
     ("num.network.threads", "3"),
     ("num.io.threads", "8"),
     ("socket.send.buffer.bytes", "102400"),
@@ -42,6 +45,12 @@ pub const SAMPLE: &[(&str, &str)] = &[
     ("log.retention.check.interval.ms", "300000"),
     ("group.initial.rebalance.delay.ms", "0"),
 ];
+
+/// The values that every development node has unless they are set: see [`Settings::is_development`].
+const DEVELOPMENT: &[(&str, &str)] = &[("group.initial.rebalance.delay.ms", "0")];
+
+/// A program that chooses the roles on its user's behalf, such as `ottla cluster`, sets this variable for the node.
+pub const DEVELOPMENT_VARIABLE: &str = "OTTLA_DEVELOPMENT";
 
 /// The image sets this variable to its volume. It tells a node without a file that it runs in a container.
 pub const VOLUME_VARIABLE: &str = "OTTLA_VOLUME";
@@ -61,7 +70,7 @@ pub fn parse_switch(name: &str, value: &str) -> Result<bool, ConfigError> {
 pub enum Origin {
     /// Not set: Kafka's default applies.
     Default,
-    /// Not set, and no file was given: the value of [`SAMPLE`] applies.
+    /// Not set: Ottla's default for a node without a file, or for a development node, applies.
     Sample,
     File {
         path: PathBuf,
@@ -91,7 +100,7 @@ impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Origin::Default => f.write_str("by default"),
-            Origin::Sample => f.write_str("by default (no file was given)"),
+            Origin::Sample => f.write_str("by Ottla's default"),
             Origin::File { path, line } => write!(f, "in {}, line {line}", path.display()),
             Origin::Environment(name) => write!(f, "by the environment variable {name}"),
             Origin::Dynamic => f.write_str("dynamically"),
@@ -120,6 +129,8 @@ pub struct Settings {
     entries: BTreeMap<String, Setting>,
     /// Whether a file was given.
     pub has_file: bool,
+    /// Whether [`DEVELOPMENT_VARIABLE`] is true.
+    is_declared_development: bool,
     /// Variables that begin with `KAFKA_` and name no key.
     unread_variables: Vec<String>,
     /// Keys that the file sets twice, each with the place of the value that is overridden.
@@ -162,15 +173,16 @@ impl Settings {
     /// Layers the sources. Fails on a file that is not a properties file, on an override without `=`.
     pub fn load(sources: Sources<'_>) -> Result<Settings, ConfigError> {
         let mut settings = Settings { has_file: sources.file.is_some(), ..Settings::default() };
+        let is_in_image = sources.environment.iter().any(|(name, value)| name == VOLUME_VARIABLE && !value.is_empty());
         match sources.file {
             Some((path, bytes)) => settings.read_file(path, bytes)?,
             None => {
-                for (key, value) in SAMPLE {
+                for (key, value) in WITHOUT_FILE {
                     settings.set(key, value, Origin::Sample);
                 }
                 settings.set("log.dirs", &sources.default_log_dir, Origin::Sample);
                 // A published port does not reach a container's loopback.
-                if sources.environment.iter().any(|(name, value)| name == VOLUME_VARIABLE && !value.is_empty()) {
+                if is_in_image {
                     settings.set("listeners", "PLAINTEXT://:9092", Origin::Sample);
                 }
             }
@@ -178,6 +190,7 @@ impl Settings {
         for (name, value) in sources.environment {
             match environment_key(&name) {
                 Some(key) => settings.supersede(&key, &value, Origin::Environment(name)),
+                None if name == DEVELOPMENT_VARIABLE => settings.is_declared_development = parse_switch(&name, &value)?,
                 None if name.starts_with("KAFKA_") => settings.unread_variables.push(name),
                 None => {}
             }
@@ -189,11 +202,20 @@ impl Settings {
             };
             settings.supersede(key.trim(), value, Origin::Flag(format!("--override {text}")));
         }
-        settings.listen_where_advertised();
+        settings.add_development_defaults();
+        settings.listen_where_advertised(is_in_image);
         if let Some(port) = sources.port {
             settings.apply_port(port);
         }
         Ok(settings)
+    }
+
+    /// Whether this is a development node, which is one that nobody gave its roles.
+    ///
+    /// Somebody may run a real service on such a node, so only short waits and a single node's replication factors may
+    /// depend on this.
+    pub fn is_development(&self) -> bool {
+        self.is_declared_development || self.origin("process.roles") == &Origin::Sample
     }
 
     /// Settings made from pairs, as if a file had held them (line numbers count up from 1).
@@ -326,10 +348,26 @@ impl Settings {
         self.set(key, value, origin);
     }
 
-    /// Listens on every interface, at the advertised ports, in a container that is given only
-    /// `KAFKA_ADVERTISED_LISTENERS`. Kafka's image does the same, except for a node that is only a controller. The
-    /// sample's listener would reach only this machine.
-    fn listen_where_advertised(&mut self) {
+    fn add_development_defaults(&mut self) {
+        if !self.is_development() {
+            return;
+        }
+        let count = |key| self.get(key).map_or(0, |setting| list_entries(&setting.value).len());
+        let is_single = count("controller.quorum.voters") <= 1 && count("controller.quorum.bootstrap.servers") <= 1;
+        let sample = if is_single && !self.has_file { SAMPLE } else { &[] };
+        for (key, value) in sample.iter().chain(DEVELOPMENT) {
+            if self.get(key).is_none() {
+                self.set(key, value, Origin::Sample);
+            }
+        }
+    }
+
+    /// Listens at the advertised ports if the node is given only `KAFKA_ADVERTISED_LISTENERS`. Kafka's image does the
+    /// same, on every interface, except for a node that is only a controller.
+    ///
+    /// Outside the image, a listener that is advertised on loopback stays there. In a container it cannot, because a
+    /// published port does not reach the container's loopback interface.
+    fn listen_where_advertised(&mut self, is_in_image: bool) {
         let Some(Setting { value, origin: origin @ Origin::Environment(_) }) = self.get("advertised.listeners") else {
             return;
         };
@@ -337,11 +375,13 @@ impl Settings {
         if self.origin("listeners") != &Origin::Sample || is_controller {
             return;
         }
-        let everywhere = |listener: String| match (listener.split_once("://"), listener.rsplit_once(':')) {
-            (Some((name, _)), Some((_, port))) => format!("{name}://0.0.0.0:{port}"),
+        let stays_local =
+            |listener: &str| !is_in_image && parse_host_port(listener).is_some_and(|(host, _)| is_loopback(&host));
+        let bound = |listener: String| match (listener.split_once("://"), listener.rsplit_once(':')) {
+            (Some((name, _)), Some((_, port))) if !stays_local(&listener) => format!("{name}://0.0.0.0:{port}"),
             _ => listener,
         };
-        let listeners: Vec<String> = super::value::split_list(value.trim()).into_iter().map(everywhere).collect();
+        let listeners: Vec<String> = super::value::split_list(value.trim()).into_iter().map(bound).collect();
         let origin = origin.clone();
         self.supersede("listeners", &listeners.join(","), origin);
     }
@@ -376,6 +416,12 @@ impl Settings {
             }
         }
     }
+}
+
+/// Whether `host` is a loopback address, or a name that RFC 6761 reserves for one.
+fn is_loopback(host: &str) -> bool {
+    let last_label = host.trim_end_matches('.').rsplit('.').next().unwrap_or_default();
+    last_label.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|it: IpAddr| it.to_canonical().is_loopback())
 }
 
 /// Ottla's own setting for the bytes that users' topics leave free on each volume.

@@ -42,6 +42,49 @@ fn without_a_file_the_built_in_values_apply() {
 }
 
 #[test]
+fn only_a_development_node_has_other_defaults_than_kafka() {
+    let of = |file, environment: &[(&str, &str)]| {
+        let config = load(file, environment, &[]).unwrap();
+        let factors = ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"]
+            .map(|topic| config.values.get(&format!("{topic}.replication.factor")).unwrap().to_text());
+        let shown = explain::explain(&config).iter().any(|line| line.to_string().ends_with("a development node"));
+        assert_eq!(shown, config.settings.is_development());
+        (shown, factors.concat(), config.groups.initial_rebalance_delay_ms)
+    };
+    let roles = ("KAFKA_PROCESS_ROLES", "broker,controller");
+    let declared = (layers::DEVELOPMENT_VARIABLE, "true");
+    let cluster = [
+        ("KAFKA_CONTROLLER_QUORUM_VOTERS", "1@a:9093,2@b:9093,3@c:9093"),
+        ("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER"),
+        ("KAFKA_LISTENERS", "PLAINTEXT://a:9092,CONTROLLER://a:9093"),
+    ];
+    assert_eq!(of(None, &[]), (true, "111".into(), 0));
+    assert_eq!(of(None, &[roles]), (false, "333".into(), 3000));
+    assert_eq!(of(None, &[roles, declared]), (true, "111".into(), 0));
+    assert_eq!(of(None, &[&cluster[..], &[roles]].concat()), (false, "333".into(), 3000));
+    assert_eq!(of(None, &cluster), (true, "333".into(), 0));
+    assert_eq!(of(Some(COMBINED), &[]), (false, "333".into(), 3000));
+    assert_eq!(of(Some(COMBINED), &[declared]), (true, "333".into(), 0));
+    assert_eq!(of(Some(COMBINED), &[declared, ("KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS", "7")]).2, 7);
+}
+
+#[test]
+fn a_listener_that_is_advertised_on_loopback_stays_there_outside_the_image() {
+    let bound = |host: &str, volume| {
+        let advertised = format!("PLAINTEXT://{host}:19092");
+        let environment = [("KAFKA_ADVERTISED_LISTENERS", &*advertised), (VOLUME_VARIABLE, volume)];
+        load(None, &environment, &[]).unwrap().settings.get("listeners").unwrap().value.clone()
+    };
+    for host in ["localhost", "LocalHost", "kafka.localhost", "127.0.0.1", "127.0.1.1", "[::1]"] {
+        assert_eq!(bound(host, ""), format!("PLAINTEXT://{host}:19092"));
+        assert_eq!(bound(host, "/volume"), "PLAINTEXT://0.0.0.0:19092");
+    }
+    for host in ["kafka", "localhost.example", "10.0.0.1"] {
+        assert_eq!(bound(host, ""), "PLAINTEXT://0.0.0.0:19092");
+    }
+}
+
+#[test]
 fn with_a_file_missing_keys_have_the_defaults_of_kafka() {
     let config = load(Some(COMBINED), &[], &[]).unwrap();
     assert_eq!(config.node_id, 7);
@@ -133,7 +176,7 @@ fn a_bad_value_names_key_value_rule_and_place() {
         load(None, &[], &["queued.max.request.bytes=5"]).unwrap_err().to_string(),
         "requirement failed: queued.max.request.bytes must be larger or equal to socket.request.max.bytes \
          (queued.max.request.bytes=5 was set on the command line by --override queued.max.request.bytes=5; \
-         socket.request.max.bytes=104857600 was set by default (no file was given))"
+         socket.request.max.bytes=104857600 was set by Ottla's default)"
     );
     assert_eq!(
         load(Some("process.roles=broker\nlisteners=PLAINTEXT://:9092"), &[], &[]).unwrap_err().to_string(),
@@ -165,7 +208,7 @@ fn unknown_and_ineffective_settings_are_reported() {
     ];
     assert_eq!(logged(file, &[], &[]), expected);
     // The values of Kafka's sample file cause no notices.
-    let sample: String = layers::SAMPLE[5..].iter().map(|(key, value)| format!("{key}={value}\n")).collect();
+    let sample: String = layers::SAMPLE.iter().map(|(key, value)| format!("{key}={value}\n")).collect();
     assert!(sample.contains("num.io.threads=8\n") && sample.contains("transaction.state.log.min.isr=1\n"));
     assert_eq!(logged(&sample, &[], &[]), []);
 }

@@ -1,6 +1,6 @@
 //! Binds the ports of the listeners, and finds the endpoints that the node advertises.
 
-use super::config::is_quorum_of_one;
+use super::config::is_sole_controller;
 use super::error::{StartError, failed};
 use crate::node::config::NodeConfig;
 use crate::server::listeners::{ADDRESS_IN_USE, Bound};
@@ -12,10 +12,7 @@ use ottla_os::socket::SocketOptions;
 /// Binds all listeners. With `any_port` (`--port 0`), several nodes may be started side by side from one file: a node
 /// whose controller port is taken chooses a free one, unless other controllers would look for it there.
 pub(super) fn bind(config: &mut NodeConfig, options: SocketOptions, any_port: bool) -> Result<Vec<Bound>, StartError> {
-    let is_alone = match &config.quorum.voters[..] {
-        [] => is_quorum_of_one(config),
-        voters => voters.iter().all(|voter| voter.node_id == config.node_id),
-    };
+    let is_alone = is_sole_controller(config);
     let mut all = Vec::new();
     for endpoint in config.listeners.clone() {
         let may_move = any_port && is_alone && config.is_controller_listener(&endpoint.listener);

@@ -3,6 +3,7 @@
 mod jvm;
 
 pub(super) use self::jvm::log4j_file_beside;
+use super::default_dir::{DefaultDir, Kind};
 use super::error::{StartError, failed};
 use super::options::{CommandOptions, Options};
 use crate::limits::connection_limits::ConnectionLimits;
@@ -10,10 +11,10 @@ use crate::limits::waits::{WAIT_MS_MIN_VARIABLE, Waits};
 use crate::node::config::NodeConfig;
 use crate::remote::RemoteLogManager;
 use ottla_base::config::explain::{Explained, explain};
-use ottla_base::config::layers::parse_switch;
+use ottla_base::config::layers::{DEVELOPMENT_VARIABLE, parse_switch};
 use ottla_base::config::notices::Notice;
 use ottla_base::config::providers::{self, Machine, Places};
-use ottla_base::config::{BrokerConfig, Settings, Sources};
+use ottla_base::config::{BrokerConfig, Origin, Settings, Sources, VOLUME_VARIABLE, keys};
 use ottla_base::strict::{self, Strictness};
 use ottla_os::host;
 use ottla_security::JavaOptions;
@@ -102,20 +103,39 @@ fn read_settings(command: &CommandOptions, ephemeral_dir: Option<&Path>) -> Resu
         overrides.push(format!("log.dirs={}", dir.display()));
         overrides.push(format!("metadata.log.dir={}", dir.display()));
     }
-    let default_log_dir = super::volume::default_log_dir(options.variable(ottla_base::config::VOLUME_VARIABLE));
+    // Only a node that uses the default directory depends on it.
+    let default_dir = (options.properties.is_none() && ephemeral_dir.is_none())
+        .then(|| DefaultDir::find(Kind::Node, options.variable(VOLUME_VARIABLE)));
+    let is_read = |(name, _): &&(String, String)| !options.ignores_variables || name == DEVELOPMENT_VARIABLE;
     let mut settings = Settings::load(Sources {
         file: options.properties.clone().zip(content.as_deref()),
-        environment: if options.ignores_variables { Vec::new() } else { options.environment.clone() },
+        environment: options.environment.iter().filter(is_read).cloned().collect(),
         overrides,
         port: options.port,
-        default_log_dir: default_log_dir.display().to_string(),
+        default_log_dir: default_dir.iter().flatten().map(|dir| dir.path().display().to_string()).collect(),
     })
     .map_err(failed)?
     .with_strictness(strictness(command)?);
+    if let Some(Err(error)) = default_dir.filter(|_| uses_default_dir(&settings)) {
+        return Err(failed(error));
+    }
     let machine = Machine(&options.environment);
     let java = JavaOptions::of(|name| machine.variable(name));
     providers::resolve(&mut settings, &Kubernetes::new(&machine, &java, Patience::Start)).map_err(failed)?;
     Ok(settings)
+}
+
+pub(super) fn uses_default_dir(settings: &Settings) -> bool {
+    settings.origin(keys::LOG_DIRS.name) == &Origin::Sample
+}
+
+/// Returns whether this node is its cluster's only controller.
+pub(super) fn is_sole_controller(config: &NodeConfig) -> bool {
+    config.roles.controller
+        && match &config.quorum.voters[..] {
+            [] => is_quorum_of_one(config),
+            voters => voters.iter().all(|voter| voter.node_id == config.node_id),
+        }
 }
 
 /// Returns whether `controller.quorum.bootstrap.servers` proves that this controller is the only one. Nothing else

@@ -1,6 +1,6 @@
 //! Reads the topics, schemas and records to create at startup, from `--topic`, `--seed` and their variables.
 
-use super::config::{command_configuration, is_quorum_of_one};
+use super::config::{command_configuration, is_sole_controller};
 use super::error::{StartError, failed};
 use super::options::{CommandOptions, Options};
 use crate::http::schema_registry::LEVEL_VARIABLE;
@@ -40,11 +40,7 @@ pub fn validate_declared(command: &CommandOptions, brokers: i16) -> Result<Vec<S
 /// Returns whether this is expected to be the only broker. Other brokers can join even a sole controller, so the
 /// replication factor of the offsets topic must also be 1.
 pub(super) fn is_alone(config: &NodeConfig) -> bool {
-    let is_sole_controller = match &config.quorum.voters[..] {
-        [] => is_quorum_of_one(config),
-        voters => voters.len() == 1,
-    };
-    config.roles.controller && is_sole_controller && config.groups.offsets_topic_replication_factor == 1
+    is_sole_controller(config) && config.groups.offsets_topic_replication_factor == 1
 }
 
 fn read(options: &Options, config: &BrokerConfig, brokers: Option<i16>) -> Result<(Seed, Vec<String>), StartError> {

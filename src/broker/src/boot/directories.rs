@@ -1,19 +1,22 @@
 //! The log directories that a node starts with: locks them, formats new ones, checks their identity, and scans them.
 //! From the check on, they are reached only through [`VerifiedStorage`].
 
-use super::config::is_quorum_of_one;
+use super::config::uses_default_dir;
+use super::default_dir::{DefaultDir, Kind};
 use super::error::{StartError, failed};
+use super::formatting::check_may_format;
+use super::options::Options;
 use crate::controller::thread::ControllerThread;
 use crate::node::config::NodeConfig;
 use crate::replica::manager::LogDir;
 use ottla_base::clock::Clock;
-use ottla_base::config::{Origin, keys};
+use ottla_base::config::VOLUME_VARIABLE;
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
 use ottla_base::storage::Storage;
 use ottla_base::storage::lock::{DirLock, LockError};
 use ottla_storage::log_dirs::checkpoints::CleanShutdown;
-use ottla_storage::log_dirs::meta_properties::MetaState;
+use ottla_storage::log_dirs::meta_properties::{META_PROPERTIES, MetaState};
 use ottla_storage::log_dirs::names::log_dir_name;
 use ottla_storage::log_dirs::verified::VerifiedStorage;
 use ottla_storage::log_dirs::{LogDirScan, MetaPropertiesEnsemble, ScanError, scan_log_dir, settle_replaced};
@@ -42,12 +45,12 @@ pub(super) struct Directories {
 type Unusable = BTreeMap<PathBuf, String>;
 
 impl Directories {
-    /// Locks every directory, formats them if all are new, verifies their identity, and scans them.
-    /// `expected_cluster_id` is `CLUSTER_ID`, as in Kafka's container image. New directories get that id, and those of
-    /// another cluster are rejected.
+    /// Locks every directory, formats them if all are new and the node may do so, verifies their identity, and scans
+    /// them. As in Kafka's container image, new directories get the id in `CLUSTER_ID`, and those of another cluster are
+    /// rejected.
     pub fn open(
         config: &NodeConfig,
-        expected_cluster_id: Option<&str>,
+        options: &Options,
         storage: &Arc<dyn Storage>,
         clock: &dyn Clock,
         rng: &mut Rng,
@@ -57,6 +60,14 @@ impl Directories {
         ottla_storage::log_dirs::meta_properties::check_duplicates(&paths).map_err(failed)?;
         let mut all = paths.clone();
         all.extend((!paths.contains(&metadata_dir)).then(|| metadata_dir.clone()));
+        let expected_cluster_id = options.variable("CLUSTER_ID");
+        let is_missing = |dir: &PathBuf| {
+            storage.read(&dir.join(META_PROPERTIES)).is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound)
+        };
+        if all.iter().all(is_missing) {
+            // This comes before the locks, so that nothing is written to the mount point of a missing volume.
+            check_may_format(config, options, rng)?;
+        }
         let (locks, mut unusable) = lock_all(&**storage, &all)?;
         let mut ensemble = MetaPropertiesEnsemble::load(&**storage, &paths, &metadata_dir);
         for (path, reason) in &unusable {
@@ -72,9 +83,9 @@ impl Directories {
         }
         refuse_zookeeper(config, &**storage, &ensemble, &metadata_dir)?;
         ensemble.verify_formatted(expected_cluster_id, config.node_id).map_err(failed)?;
-        let interrupted = ensemble.interrupted(&**storage);
+        let interrupted = ensemble.interrupted(&**storage).filter(|_| check_may_format(config, options, rng).is_ok());
         if ensemble.is_empty() || interrupted.is_some() {
-            check_may_format(config, expected_cluster_id)?;
+            check_may_format(config, options, rng)?;
             let cluster_id = expected_cluster_id.map(str::to_owned).or(interrupted);
             let cluster_id = cluster_id.unwrap_or_else(|| uuid_to_text(random_uuid(rng)));
             // Scripts may match this text, which compat-tests/released.toml pins.
@@ -107,24 +118,18 @@ impl Directories {
     }
 }
 
-/// Makes a directory that Ottla has chosen private, because all users share the temporary directory. A configured one
-/// follows the umask, as in Kafka.
-pub(super) fn claim_temporary(
-    config: &NodeConfig,
-    ephemeral: Option<&Path>,
-    is_in_image: bool,
-) -> Result<(), StartError> {
-    let usual = super::volume::temporary_log_dir();
-    let is_default = config.settings.origin(keys::LOG_DIRS.name) == &Origin::Sample;
-    // A container shares its temporary directory with nobody, and its data may be opened under another user id later.
-    let is_used = is_default && !is_in_image && config.log_dirs.iter().any(|dir| Path::new(dir) == usual);
-    let Some(dir) = ephemeral.or(is_used.then_some(usual.as_path())) else { return Ok(()) };
-    ottla_os::file::claim_private_dir(dir).map_err(|error| {
-        if dir == Path::new(&config.metadata_log_dir) {
-            return metadata_dir_failed(config, &error.to_string());
+/// Creates the directory if Ottla has chosen it, and makes it private. A configured one follows the umask, as in Kafka.
+pub(super) fn claim_chosen(config: &NodeConfig, options: &Options, ephemeral: Option<&Path>) -> Result<(), StartError> {
+    if let Some(dir) = ephemeral {
+        return ottla_os::file::claim_private_dir(dir).map_err(|error| metadata_dir_failed(config, &error.to_string()));
+    }
+    if uses_default_dir(&config.settings) {
+        let dir = DefaultDir::find(Kind::Node, options.variable(VOLUME_VARIABLE)).map_err(failed)?;
+        if let Some(moved) = dir.claim().map_err(failed)? {
+            info!(target: "kafka.server.KafkaRaftServer", "{moved}");
         }
-        failed(format!("{} cannot be used: {error}. Choose another one: --override log.dirs=DIRECTORY", dir.display()))
-    })
+    }
+    Ok(())
 }
 
 /// Creates and locks `paths`. Startup fails if another process has locked one of them.
@@ -154,8 +159,7 @@ fn lock_all(storage: &dyn Storage, paths: &[PathBuf]) -> Result<(Vec<DirLock>, U
 fn metadata_dir_failed(config: &NodeConfig, reason: &str) -> StartError {
     let dir = &config.metadata_log_dir;
     let text = format!("Encountered I/O error in metadata log directory {dir}. Cannot continue. ({reason})");
-    // The default directory may belong to another user of this machine.
-    let is_chosen = config.settings.origin(keys::LOG_DIRS.name) != &Origin::Sample;
+    let is_chosen = !uses_default_dir(&config.settings);
     failed(if is_chosen { text } else { format!("{text} Choose another one: --override log.dirs=DIRECTORY") })
 }
 
@@ -174,21 +178,6 @@ pub(super) fn refuse_zookeeper(
             "{} was written by a Kafka with ZooKeeper, where its topics are. Migrate it to KRaft with Apache Kafka 3.9 first, or \
              start with an empty directory: --override log.dirs=DIRECTORY",
             metadata_dir.display()
-        )));
-    }
-    Ok(())
-}
-
-/// Refuses to format new directories if that could make the node a cluster of its own by mistake.
-fn check_may_format(config: &NodeConfig, expected_cluster_id: Option<&str>) -> Result<(), StartError> {
-    // Only `ottla format` can be given the initial voters of a dynamic quorum with several controllers.
-    let several = config.roles.controller && config.quorum.voters.is_empty() && !is_quorum_of_one(config);
-    let others = !config.roles.controller || config.quorum.voters.iter().any(|voter| voter.node_id != config.node_id);
-    if several || (others && expected_cluster_id.is_none()) {
-        let or_given = if several { "" } else { ", or given the same CLUSTER_ID as the others" };
-        return Err(failed(format!(
-            "No readable meta.properties files found. A node whose cluster has other controllers must be formatted \
-             before its first start (`ottla format`){or_given}: only then do all of them belong to one cluster.",
         )));
     }
     Ok(())

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Shorter ids could name `ottla-logs` or `ottla-cluster`, whose data are to be kept.
+/// Shorter ids could name `ottla-logs` or `ottla-cluster`, whose data may still wait to be moved to the state directory.
 const ID_LENGTHS: RangeInclusive<usize> = 8..=32;
 const REMOVE_ATTEMPTS: usize = 50;
 const REMOVE_BACKOFF: Duration = Duration::from_millis(20);

@@ -1,7 +1,8 @@
 //! Starts a node, puts it together, and stops it.
 //!
-//! In reading order: [`start`] (the startup sequence), `options`, `config` and `declared` (the inputs), `directories`
-//! and [`ephemeral`] (log directories), `binding` (ports), `wiring` (the components of a node), `lifecycle`,
+//! In reading order: [`start`] (the startup sequence), `options`, `config` and `declared` (the inputs), `directories`,
+//! `formatting`, [`default_dir`], `relocation` and [`ephemeral`] (log directories), `binding` (ports), `wiring` (the
+//! components of a node), `lifecycle`,
 //! [`registration`] and `assignments` (requests to the controller), [`publisher`] (applies new metadata to every
 //! component), [`housekeeping`] (periodic work), `space` (low disk space), `directory_checks` (lost volumes),
 //! `watchdog` (stall detection), `running` (the shutdown sequence). [`check`] reports startup problems in advance.
@@ -13,10 +14,12 @@ mod binding;
 mod check;
 mod config;
 mod declared;
+pub mod default_dir;
 mod directories;
 mod directory_checks;
 pub mod ephemeral;
 mod error;
+mod formatting;
 pub mod housekeeping;
 mod lifecycle;
 mod log_reports;
@@ -30,13 +33,13 @@ mod overridden;
 pub mod publisher;
 mod ready_file;
 pub mod registration;
+mod relocation;
 mod reserve;
 mod running;
 mod signals;
 mod space;
 mod start;
 mod strimzi;
-mod volume;
 mod watchdog;
 mod wiring;
 

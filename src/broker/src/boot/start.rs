@@ -2,7 +2,7 @@
 //!
 //! The order of a start:
 //! 1. Signals are handled, and an earlier ready file is removed. The configuration and the seed are read and checked.
-//! 2. Log directories are created, locked, formatted if all are new, identified and scanned.
+//! 2. Log directories are created, locked, formatted if the node may do that, identified and scanned.
 //! 3. Listeners are bound, so that their ports can be advertised. Clients wait.
 //! 4. The controller opens `__cluster_metadata-0`. A sole voter wins its election at once.
 //! 5. Controller and broker register. The first image with this registration is applied, since an earlier one may lack
@@ -286,9 +286,8 @@ fn open_directories(
     clock: &dyn Clock,
     rng: &mut Rng,
 ) -> Result<Directories, StartError> {
-    let is_in_image = options.variable(ottla_base::config::VOLUME_VARIABLE).is_some();
-    directories::claim_temporary(config, ephemeral, is_in_image)?;
-    Directories::open(config, options.variable("CLUSTER_ID"), storage, clock, rng)
+    directories::claim_chosen(config, options, ephemeral)?;
+    Directories::open(config, options, storage, clock, rng)
 }
 
 fn disks_of(dirs: &Directories) -> Arc<Disks> {

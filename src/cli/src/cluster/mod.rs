@@ -12,7 +12,7 @@ mod prepare;
 mod saved;
 
 use crate::declared::Declared;
-use crate::environment::{ADMIN_FILE_VARIABLE, ADMIN_LISTENER_VARIABLE};
+use crate::environment::{ADMIN_FILE_VARIABLE, ADMIN_LISTENER_VARIABLE, path_in};
 use crate::for_tests::ForTests;
 use crate::help;
 use crate::schema_registry::{self, WithRegistry};
@@ -20,12 +20,14 @@ use clap::{Args, Subcommand};
 use control::{SOCKET, Stopper};
 use http_ports::{FirstPort, HttpPorts};
 use node::{Node, addresses};
+use ottla_base::config::VOLUME_VARIABLE;
+use ottla_broker::boot::default_dir::{DefaultDir, Kind};
 use ottla_broker::boot::{Signals, ephemeral, write_ready_file};
 use ottla_os::signal::Signal;
 use ottla_os::{channel, shell};
 use std::collections::BTreeSet;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use tokio::sync::{Mutex, watch};
@@ -50,11 +52,10 @@ pub struct ClusterArguments {
 
     /// Store the cluster in this directory.
     ///
-    /// The next run reuses the data and the ports. The default is ottla-cluster in the temporary directory. Variable:
-    /// OTTLA_CLUSTER_DIR.
-    #[arg(long, value_name = "DIR", default_value_os_t = default_dir(), hide_default_value = true)]
-    #[arg(help_heading = help::DATA)]
-    dir: PathBuf,
+    /// The next run reuses the data and the ports. The default is ottla-cluster in the user's state directory, such as
+    /// ~/.local/state. Variable: OTTLA_CLUSTER_DIR.
+    #[arg(long, value_name = "DIR", help_heading = help::DATA)]
+    dir: Option<PathBuf>,
 
     /// Use temporary data, deleted on exit.
     ///
@@ -118,7 +119,7 @@ pub struct ClusterArguments {
 
     /// Set a property on every node.
     ///
-    /// Can be repeated.
+    /// It applies to this run only. Can be repeated.
     #[arg(long = "override", value_name = "KEY=VALUE", help_heading = help::CONFIGURATION)]
     overrides: Vec<String>,
 }
@@ -158,9 +159,9 @@ impl Action {
 struct ClusterDir {
     /// Control the cluster in this directory.
     ///
-    /// The default is ottla-cluster in the temporary directory. Variable: OTTLA_CLUSTER_DIR.
-    #[arg(long, value_name = "DIR", default_value_os_t = default_dir(), hide_default_value = true)]
-    dir: PathBuf,
+    /// The default is ottla-cluster in the user's state directory. Variable: OTTLA_CLUSTER_DIR.
+    #[arg(long, value_name = "DIR")]
+    dir: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
@@ -172,13 +173,40 @@ struct Target {
     place: ClusterDir,
 }
 
-fn default_dir() -> PathBuf {
-    let named = std::env::var_os(DIR_VARIABLE).filter(|dir| !dir.is_empty());
-    named.map_or_else(temporary_dir, PathBuf::from)
+fn default_dir() -> io::Result<DefaultDir> {
+    let volume = std::env::var(VOLUME_VARIABLE).ok().filter(|volume| !volume.is_empty());
+    DefaultDir::find(Kind::Cluster, volume.as_deref()).map_err(io::Error::other)
 }
 
-fn temporary_dir() -> PathBuf {
-    std::env::temp_dir().join("ottla-cluster")
+/// Returns the directory of a command without `--dir`.
+fn implied_dir() -> io::Result<PathBuf> {
+    path_in(DIR_VARIABLE).map_or_else(|| Ok(default_dir()?.path().to_owned()), std::path::absolute)
+}
+
+/// Creates the cluster's directory if it is missing, and returns its path. The path is absolute, because the nodes'
+/// properties have it and may later be read from another working directory.
+fn claim_dir(arguments: &ClusterArguments) -> io::Result<PathBuf> {
+    if arguments.ephemeral {
+        let random = || format!("cluster-{}", ephemeral::random_id());
+        let dir = std::path::absolute(ephemeral::dir(&arguments.ephemeral_id.clone().unwrap_or_else(random)))?;
+        ottla_os::file::claim_private_dir(&dir).map_err(|error| unusable(arguments, &dir, &error))?;
+        return Ok(dir);
+    }
+    if let Some(dir) = arguments.dir.clone().or_else(|| path_in(DIR_VARIABLE)) {
+        let dir = std::path::absolute(dir)?;
+        std::fs::create_dir_all(&dir).map_err(|error| unusable(arguments, &dir, &error))?;
+        return Ok(dir);
+    }
+    let default = default_dir()?;
+    if let Some(moved) = default.claim().map_err(io::Error::other)? {
+        eprintln!("ottla: {moved}");
+    }
+    std::path::absolute(default.path())
+}
+
+fn unusable(arguments: &ClusterArguments, dir: &Path, error: &io::Error) -> io::Error {
+    let place = if arguments.ephemeral { shell::TEMP_DIR_VARIABLE } else { "--dir" };
+    io::Error::other(format!("{} cannot be used: {error}; choose another {place}", dir.display()))
 }
 
 /// Runs the command.
@@ -198,23 +226,18 @@ pub fn run(arguments: ClusterArguments) -> ExitCode {
 
 async fn execute(mut arguments: ClusterArguments) -> io::Result<()> {
     if let Some((command, place)) = arguments.action.as_ref().map(Action::command) {
-        return control::send_command(&command, &place.dir).await;
+        return control::send_command(&command, &place.dir.clone().map_or_else(implied_dir, Ok)?).await;
     }
     crate::serve::stop_with_stdin(arguments.stop_with_stdin)?;
-    arguments.admin_file = arguments.admin_file.or_else(|| crate::environment::path_in(ADMIN_FILE_VARIABLE));
-    arguments.schema_registry_file =
-        arguments.schema_registry_file.or_else(|| crate::environment::path_in(schema_registry::FILE_VARIABLE));
-    if arguments.ephemeral {
-        let random = || format!("cluster-{}", ephemeral::random_id());
-        arguments.dir = ephemeral::dir(&arguments.ephemeral_id.clone().unwrap_or_else(random));
-    }
-    // The path is stored in the nodes' properties, which may later be read from another working directory.
-    arguments.dir = std::path::absolute(&arguments.dir)?;
+    arguments.admin_file = arguments.admin_file.or_else(|| path_in(ADMIN_FILE_VARIABLE));
+    arguments.schema_registry_file = arguments.schema_registry_file.or_else(|| path_in(schema_registry::FILE_VARIABLE));
     prepare::check_declared(&arguments)?.iter().for_each(|warning| say(warning));
-    let served = serve(&arguments).await;
+    let mut signals = Signals::new()?;
+    let dir = claim_dir(&arguments)?;
+    let served = serve(&arguments, &dir, &mut signals).await;
     let is_in_use = served.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::ResourceBusy);
     if arguments.ephemeral && !is_in_use {
-        ephemeral::remove(&arguments.dir);
+        ephemeral::remove(&dir);
     }
     if let Some(stopper) = served? {
         stopper.confirm().await;
@@ -229,28 +252,18 @@ fn say(line: &str) {
 }
 
 /// Runs the cluster until it is stopped. Returns the control connection that requested the stop, if any.
-async fn serve(arguments: &ClusterArguments) -> io::Result<Option<Stopper>> {
-    let mut signals = Signals::new()?;
+async fn serve(arguments: &ClusterArguments, dir: &Path, signals: &mut Signals) -> io::Result<Option<Stopper>> {
     // A random seed is picked once, so that all nodes have the same one, also after a restart.
     let chosen = arguments.for_tests.chosen().map_err(io::Error::other)?;
     crate::chaos::check_nodes(chosen.chaos, arguments.nodes).map_err(io::Error::other)?;
     let mut http_ports = HttpPorts::choose(arguments, chosen)?;
-    let place = if arguments.ephemeral { shell::TEMP_DIR_VARIABLE } else { "--dir" };
-    let unusable =
-        |e| io::Error::other(format!("{} cannot be used: {e}; choose another {place}", arguments.dir.display()));
-    // All users share the temporary directory. Any other follows the umask.
-    if arguments.ephemeral || std::path::absolute(temporary_dir()).is_ok_and(|dir| dir == arguments.dir) {
-        ottla_os::file::claim_private_dir(&arguments.dir).map_err(unusable)?;
-    } else {
-        std::fs::create_dir_all(&arguments.dir).map_err(unusable)?;
-    }
-    let socket = arguments.dir.join(SOCKET);
-    if channel::connect(&arguments.dir, SOCKET).await.is_ok() {
-        let text = format!("a cluster is already running in {}", arguments.dir.display());
+    let socket = dir.join(SOCKET);
+    if channel::connect(dir, SOCKET).await.is_ok() {
+        let text = format!("a cluster is already running in {}", dir.display());
         return Err(io::Error::new(io::ErrorKind::ResourceBusy, text));
     }
     let _ = ottla_os::file::remove(&socket);
-    let mut control = channel::listen(&arguments.dir, SOCKET).await.map_err(unusable)?;
+    let mut control = channel::listen(dir, SOCKET).await.map_err(|error| unusable(arguments, dir, &error))?;
     let remove_ready_files = || {
         arguments
             .ready_file
@@ -268,12 +281,12 @@ async fn serve(arguments: &ClusterArguments) -> io::Result<Option<Stopper>> {
         );
     }
     let mut reserved = http_ports.take_reservations();
-    let nodes = prepare::prepare(arguments, chosen.chaos, &http_ports, &mut reserved)?;
+    let nodes = prepare::prepare(arguments, dir, chosen.chaos, &http_ports, &mut reserved)?;
     let nodes: Arc<[Mutex<Node>]> = nodes.into_iter().map(Mutex::new).collect();
     reserved.retain(|it| it.is_shared);
     let (started, has_started) = watch::channel(false);
     let start = async {
-        start(&nodes, arguments, &http_ports).await?;
+        start(&nodes, arguments, dir, &http_ports).await?;
         started.send_replace(true);
         std::future::pending().await
     };
@@ -299,7 +312,12 @@ async fn serve(arguments: &ClusterArguments) -> io::Result<Option<Stopper>> {
 }
 
 /// Starts the nodes, and prints their addresses once all are ready.
-async fn start(nodes: &[Mutex<Node>], arguments: &ClusterArguments, http_ports: &HttpPorts) -> io::Result<()> {
+async fn start(
+    nodes: &[Mutex<Node>],
+    arguments: &ClusterArguments,
+    dir: &Path,
+    http_ports: &HttpPorts,
+) -> io::Result<()> {
     for node in nodes {
         let mut node = node.lock().await;
         node.wait_until_unlocked().await;
@@ -320,10 +338,10 @@ async fn start(nodes: &[Mutex<Node>], arguments: &ClusterArguments, http_ports: 
         let node = node.lock().await;
         say(&format!("node {} serves on {address}, its directory is {}", node.id, node.dir.display()));
     }
-    if arguments.dir != default_dir() {
+    if !implied_dir().is_ok_and(|implied| implied == dir) {
         eprintln!(
             "ottla: to control this cluster, run: ottla cluster kill|pause|resume|restart NODE --dir {} (also status and stop)",
-            shell::quoted(&arguments.dir.to_string_lossy())
+            shell::quoted(&dir.to_string_lossy())
         );
     }
     http_ports.announce(arguments)?;

@@ -1,6 +1,6 @@
 //! One node of a development cluster: its process, and the files that show its state.
 
-use ottla_base::config::layers::environment_key;
+use ottla_base::config::layers::{DEVELOPMENT_VARIABLE, environment_key};
 use ottla_base::config::memory::NODES_VARIABLE;
 use ottla_base::storage::lock::{DirLock, LockError};
 use ottla_broker::http::FIRST_SETTINGS_FILE;
@@ -82,6 +82,7 @@ impl Node {
             .arg("--stop-with-parent")
             .args(&self.arguments)
             .env(NODES_VARIABLE, self.cluster_size.to_string())
+            .env(DEVELOPMENT_VARIABLE, "true")
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)

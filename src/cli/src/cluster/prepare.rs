@@ -5,47 +5,55 @@ use super::http_ports::HttpPorts;
 use super::node::{self, Node, per_node_variables};
 use super::ports::{Reservation, consecutive_ports, free_ports};
 use super::saved::{Conflict, Saved};
-use ottla_base::config::keys::GROUP_INITIAL_REBALANCE_DELAY_MS;
-use ottla_base::config::layers::environment_key;
+use crate::storage_tool::{format_quietly, new_id};
 use ottla_base::config::properties::escape;
 use ottla_broker::boot::{self, CommandOptions, Options};
 use ottla_chaos::Settings;
-use ottla_os::child::detach;
-use std::fmt::Write as _;
 use std::io;
 use std::path::Path;
 
 /// Validates `--topic` and the seed file before any directory is created. Returns the warnings.
 pub fn check_declared(arguments: &ClusterArguments) -> io::Result<Vec<String>> {
-    let chosen = Vec::from_iter(per_node_variables());
     // With --strict, the release decides which topic settings and timestamps are valid.
     let for_tests = arguments.for_tests.chosen().map_err(io::Error::other)?;
     let options = Options {
         as_version: for_tests.as_version,
-        overrides: arguments.overrides.clone(),
-        environment: crate::environment::variables().into_iter().filter(|(name, _)| !chosen.contains(name)).collect(),
         schema_registry: arguments.registry.address(),
         topics: arguments.declared.topics.clone(),
         seed: arguments.declared.seed.clone(),
-        ..Options::default()
+        // No node uses the default directory, so it need not be usable.
+        ..shared_options(arguments, &["log.dirs=data".to_owned()])
     };
     let options = CommandOptions { options, strict: for_tests.strict };
     boot::validate_declared(&options, arguments.nodes.cast_signed()).map_err(io::Error::other)
 }
 
+/// Returns the settings of this run that all nodes get in addition to their files.
+fn shared_options(arguments: &ClusterArguments, first_overrides: &[String]) -> Options {
+    let chosen = Vec::from_iter(per_node_variables());
+    Options {
+        overrides: [first_overrides, &arguments.overrides].concat(),
+        environment: crate::environment::variables().into_iter().filter(|(name, _)| !chosen.contains(name)).collect(),
+        ..Options::default()
+    }
+}
+
 /// Writes the properties of new nodes, and formats their directories. Adds their ports to `reserved`.
 pub fn prepare(
     arguments: &ClusterArguments,
+    cluster_dir: &Path,
     chaos: Option<Settings>,
     http_ports: &HttpPorts,
     reserved: &mut Vec<Reservation>,
 ) -> io::Result<Vec<Node>> {
-    let dir_of = |id: u16| node::dir_of(&arguments.dir, id);
-    // Overrides take precedence over the properties that an earlier run has written.
+    let dir_of = |id: u16| node::dir_of(cluster_dir, id);
+    // Overrides are never saved, because they would apply to later runs that do not ask for them.
     let overrides: Vec<_> = arguments.overrides.iter().map(|text| format!("--override={text}")).collect();
-    let is_strict = arguments.for_tests.chosen().map_err(io::Error::other)?.strict;
-    let saved = Saved::read(&arguments.dir);
-    let moves = saved.as_ref().map_or(Ok(Vec::new()), |saved| reuse(saved, arguments)).map_err(io::Error::other)?;
+    let saved = Saved::read(cluster_dir);
+    let moves = saved
+        .as_ref()
+        .map_or(Ok(Vec::new()), |saved| reuse(saved, arguments, cluster_dir))
+        .map_err(io::Error::other)?;
     let node = |id| {
         Node::new(
             id,
@@ -56,7 +64,6 @@ pub fn prepare(
                 http_ports.arguments(id),
                 arguments.declared.arguments(),
                 arguments.for_tests.arguments(chaos),
-                if is_strict { strict_overrides(&dir_of(id)) } else { Vec::new() },
                 overrides.clone(),
             ]
             .concat(),
@@ -64,6 +71,7 @@ pub fn prepare(
     };
     let nodes = || (1..=arguments.nodes).map(node);
     if saved.is_some() {
+        (1..=arguments.nodes).try_for_each(|id| update_properties(&dir_of(id), id))?;
         return Ok(nodes().collect());
     }
     if let Some(node) = nodes().find(|node| node.dir.exists()) {
@@ -72,41 +80,25 @@ pub fn prepare(
     }
     let ports = ports(arguments, reserved)?;
     let (clients, controllers) = ports.split_at(usize::from(arguments.nodes));
-    let program = std::env::current_exe()?;
-    // The helpers are detached because Windows would open a window for each if this process has no console.
-    let random_id = || {
-        let made = detach(&mut std::process::Command::new(&program)).arg("random-uuid").output()?;
-        Ok::<_, io::Error>(String::from_utf8_lossy(&made.stdout).trim().to_owned())
-    };
-    let cluster_id = random_id()?;
-    let mut voters = Vec::new();
-    for (id, port) in (1..).zip(controllers) {
-        voters.push(format!("{id}@localhost:{port}:{}", random_id()?));
-    }
+    let cluster_id = new_id();
+    let voters = Vec::from_iter((1..).zip(controllers).map(|(id, port)| format!("{id}@localhost:{port}:{}", new_id())));
     for (id, (port, controller)) in (1..).zip(clients.iter().zip(controllers)) {
         let dir = dir_of(id);
         std::fs::create_dir_all(&dir)?;
         let path = dir.join("server.properties");
-        std::fs::write(&path, properties(id, *port, *controller, controllers, &dir, &arguments.overrides))?;
-        let mut format = std::process::Command::new(&program);
-        for name in per_node_variables() {
-            format.env_remove(name);
-        }
-        let formatted = detach(&mut format)
-            .args(["format", "-t", &cluster_id, "-I", &voters.join(","), "-c"])
-            .arg(&path)
-            .output()?;
-        if !formatted.status.success() {
+        std::fs::write(&path, properties(id, *port, *controller, controllers, &dir))?;
+        let options = Options { properties: Some(path), ..shared_options(arguments, &[]) };
+        if let Err(refused) = format_quietly(&["-t", &cluster_id, "-I", &voters.join(",")], &options) {
             // The next run would take the nodes that are already formatted for a complete, smaller cluster.
             (1..=id).map(dir_of).try_for_each(std::fs::remove_dir_all)?;
-            return Err(io::Error::other(String::from_utf8_lossy(&formatted.stderr).trim().to_owned()));
+            return Err(io::Error::other(refused.to_string()));
         }
     }
     Ok(nodes().collect())
 }
 
 /// Checks that the saved cluster can run with these options, and announces it. Returns the result of [`Saved::moves`].
-fn reuse(saved: &Saved, arguments: &ClusterArguments) -> Result<Vec<(u16, u16)>, Conflict> {
+fn reuse(saved: &Saved, arguments: &ClusterArguments, dir: &Path) -> Result<Vec<(u16, u16)>, Conflict> {
     saved.check_nodes(arguments.nodes)?;
     // As for a new cluster, an override of the listeners takes precedence over --port.
     let has_listeners = arguments.overrides.iter().any(|text| text.starts_with("listeners="));
@@ -115,31 +107,50 @@ fn reuse(saved: &Saved, arguments: &ClusterArguments) -> Result<Vec<(u16, u16)>,
     eprintln!(
         "ottla: reusing the {} in {}; for a new cluster, choose another --dir or use --ephemeral",
         if moves.is_empty() { "data and ports" } else { "data" },
-        arguments.dir.display()
+        dir.display()
     );
     Ok(moves)
 }
 
-/// Returns the options that restore Kafka's initial rebalance delay (`Leniency::InitialRebalanceDelay`), unless a
-/// variable or an edited file sets it. The file itself stays as it is, because a later run may not be strict.
-fn strict_overrides(dir: &Path) -> Vec<String> {
-    let key = GROUP_INITIAL_REBALANCE_DELAY_MS.name;
-    let file = std::fs::read_to_string(dir.join("server.properties")).unwrap_or_default();
-    let is_default = file.lines().filter_map(|line| line.strip_prefix(key)).eq(["=0"])
-        && !crate::environment::variables().iter().any(|(name, _)| environment_key(name).as_deref() == Some(key));
-    Vec::from_iter(is_default.then(|| format!("--override={key}=3000")))
+/// Updates a saved node's file, so that the node uses the data beside it after the cluster's directory was moved or
+/// copied, and the initial rebalance delay of a development node, which depends on `--strict`.
+fn update_properties(dir: &Path, id: u16) -> io::Result<()> {
+    let path = dir.join("server.properties");
+    // A node reports a file that it cannot read.
+    let Ok(saved) = std::fs::read_to_string(&path) else { return Ok(()) };
+    let usual_end = escape(&node::dir_of(Path::new(""), id).join("data").to_string_lossy());
+    let lines = saved.lines().filter(|line| *line != "group.initial.rebalance.delay.ms=0").map(|line| {
+        let is_usual = line.starts_with("log.dirs=") && line.ends_with(&usual_end) && !line.contains(',');
+        if is_usual { log_dirs_line(dir) + "\n" } else { format!("{line}\n") }
+    });
+    let updated = String::from_iter(lines);
+    if updated == saved {
+        return Ok(());
+    }
+    let temporary = path.with_extension("tmp");
+    let _ = ottla_os::file::remove(&temporary);
+    let mut file = ottla_os::file::create_private(&temporary)?;
+    io::Write::write_all(&mut file, updated.as_bytes())?;
+    file.set_permissions(path.metadata()?.permissions())?;
+    ottla_os::file::sync_all(&file)?;
+    drop(file);
+    ottla_os::file::rename(&temporary, &path)
 }
 
-fn properties(id: u16, port: u16, controller: u16, controllers: &[u16], dir: &Path, overrides: &[String]) -> String {
+fn log_dirs_line(dir: &Path) -> String {
+    format!("log.dirs={}", escape(&dir.join("data").to_string_lossy()))
+}
+
+fn properties(id: u16, port: u16, controller: u16, controllers: &[u16], dir: &Path) -> String {
     let replicas = controllers.len().min(3);
     let bootstrap: Vec<String> = controllers.iter().map(|port| format!("localhost:{port}")).collect();
-    let defaults = format!(
+    format!(
         "process.roles=broker,controller\n\
          node.id={id}\n\
          listeners=PLAINTEXT://localhost:{port},CONTROLLER://localhost:{controller}\n\
          controller.listener.names=CONTROLLER\n\
          controller.quorum.bootstrap.servers={}\n\
-         log.dirs={}\n\
+         {}\n\
          default.replication.factor={replicas}\n\
          min.insync.replicas={min_isr}\n\
          transaction.state.log.replication.factor={replicas}\n\
@@ -147,25 +158,11 @@ fn properties(id: u16, port: u16, controller: u16, controllers: &[u16], dir: &Pa
          offsets.topic.replication.factor={replicas}\n\
          share.coordinator.state.topic.replication.factor={replicas}\n\
          share.coordinator.state.topic.min.isr={min_isr}\n\
-         initial.broker.registration.timeout.ms=86400000\n\
-         group.initial.rebalance.delay.ms=0\n",
+         initial.broker.registration.timeout.ms=86400000\n",
         bootstrap.join(","),
-        escape(&dir.join("data").to_string_lossy()),
+        log_dirs_line(dir),
         min_isr = replicas.div_ceil(2),
-    );
-    // A duplicate property would cause a warning at every startup.
-    let is_overridden = |line: &str| overrides.iter().any(|text| text.split('=').next() == line.split('=').next());
-    let kept = defaults.lines().filter(|line| !is_overridden(line));
-    let escaped = overrides.iter().map(|text| match text.split_once('=') {
-        Some((key, value)) => format!("{key}={}", escape(value.trim_start())),
-        None => text.clone(),
-    });
-    let mut out = String::new();
-    for line in kept.map(str::to_owned).chain(escaped) {
-        // Writing to a String cannot fail.
-        let _ = writeln!(out, "{line}");
-    }
-    out
+    )
 }
 
 /// Returns two ports per node: first all client ports, then all controller ports.
@@ -188,8 +185,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn backslashes_in_the_directory_and_in_overrides_are_escaped() {
-        let text = properties(1, 2, 3, &[3], Path::new(r"C:\temp"), &[r"ssl.keystore.location=C:\users\k".to_owned()]);
-        assert!(text.contains(r"log.dirs=C:\\temp") && text.contains(r"location=C:\\users\\k"), "{text}");
+    fn backslashes_in_the_directory_are_escaped() {
+        let text = properties(1, 2, 3, &[3], Path::new(r"C:\temp"));
+        assert!(text.contains(r"log.dirs=C:\\temp"), "{text}");
+    }
+
+    #[test]
+    fn a_saved_file_follows_its_directory_and_keeps_the_users_lines() {
+        let root = tempfile::tempdir().unwrap();
+        let (dir, file) = (node::dir_of(root.path(), 2), node::dir_of(root.path(), 2).join("server.properties"));
+        std::fs::create_dir(&dir).unwrap();
+        let updated = |saved: String| {
+            std::fs::write(&file, saved).unwrap();
+            update_properties(&dir, 2).unwrap();
+            std::fs::read_to_string(&file).unwrap()
+        };
+        let at = |dir: &Path| properties(2, 1, 2, &[2], dir) + "num.partitions=3\n";
+        let elsewhere = node::dir_of(Path::new("elsewhere"), 2);
+        assert_eq!(updated(at(&elsewhere) + "group.initial.rebalance.delay.ms=0\n"), at(&dir));
+        assert_eq!(updated(at(Path::new("chosen"))), at(Path::new("chosen")));
     }
 }

@@ -20,6 +20,11 @@ pub enum Error {
     Unreadable { name: String, reason: String },
     #[error("{0} contains Redpanda's data, which Ottla cannot read. Nothing was changed. Use a new, empty volume.")]
     RedpandaData(String),
+    #[error(
+        "{volume} contains a node's data, but this node would start without data in {directory}. To keep the data, set \
+         KAFKA_LOG_DIRS={volume}. To start without it, remove that volume."
+    )]
+    UnusedVolume { volume: String, directory: String },
     #[error("the request to {servers} failed: {reason}")]
     Request { servers: String, reason: String },
     #[error(

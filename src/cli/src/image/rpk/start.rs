@@ -22,7 +22,7 @@ pub fn run(line: &CommandLine) -> Result<ExitCode, Error> {
     let settings = read_files(line)?;
     let mut node = Node::new(Inputs { line, environment: &environment, settings, is_local })?;
     if let Some(directory) = data_directory(node.data_directory)? {
-        warn_of_unused_volume(&directory);
+        check_volume_is_used(&directory)?;
         node.overrides.push(format!("log.dirs={directory}"));
     }
     node.warnings.iter().for_each(|warning| warn(warning));
@@ -32,6 +32,7 @@ pub fn run(line: &CommandLine) -> Result<ExitCode, Error> {
     if variable("CLUSTER_ID").is_none() {
         environment.push(("CLUSTER_ID".to_owned(), DEFAULT_CLUSTER_ID.to_owned()));
     }
+    environment.push((ottla_base::config::layers::DEVELOPMENT_VARIABLE.to_owned(), true.to_string()));
     let mut registries = variable(schema_registry::VARIABLE).map_or(node.schema_registries, |it| vec![it]).into_iter();
     let options = Options {
         overrides: node.overrides,
@@ -84,11 +85,13 @@ fn data_directory(configured: Option<String>) -> Result<Option<String>, Error> {
     }
 }
 
-fn warn_of_unused_volume(directory: &str) {
-    let has_data = |directory: &str| Path::new(directory).join("meta.properties").exists();
-    if let Some(volume) =
-        variable(ottla_base::config::VOLUME_VARIABLE).filter(|it| has_data(it) && !has_data(directory))
-    {
-        warn(&format!("{volume} contains a node's data, but this node starts without data in {directory}."));
+/// Rejects new directories if the image's volume has a node's data.
+fn check_volume_is_used(directories: &str) -> Result<(), Error> {
+    let has_data = |directory: &str| Path::new(directory.trim()).join("meta.properties").exists();
+    match variable(ottla_base::config::VOLUME_VARIABLE) {
+        Some(volume) if has_data(&volume) && !directories.split(',').any(has_data) => {
+            Err(Error::UnusedVolume { volume, directory: directories.to_owned() })
+        }
+        _ => Ok(()),
     }
 }
