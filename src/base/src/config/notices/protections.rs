@@ -6,16 +6,20 @@
 use super::{BITNAMI_PREFIX, place, suggested_key};
 use crate::config::broker::BrokerConfig;
 use crate::config::layers::{self, Origin, Setting};
+use crate::config::listeners::Endpoint;
 use crate::config::providers;
 use crate::config::value::ConfigError;
+use strsim::osa_distance;
 
 /// The settings without which a node starts, and lets in more than it should.
-const PROTECTIONS: [&str; 10] = [
+const PROTECTIONS: [&str; 12] = [
     "alter.config.policy.class.name",
     "authorizer.class.name",
     "connections.max.reauth.ms",
     "create.topic.policy.class.name",
-    "sasl.server.callback.handler.class",
+    "sasl.oauthbearer.expected.audience",
+    "sasl.oauthbearer.expected.issuer",
+    CALLBACK_HANDLER,
     "ssl.cipher.suites",
     "ssl.client.auth",
     "ssl.enabled.protocols",
@@ -24,6 +28,9 @@ const PROTECTIONS: [&str; 10] = [
 ];
 /// The settings that are protections if their value names a secured protocol.
 const PROTOCOLS: [&str; 3] = ["listener.security.protocol.map", "listeners", "security.inter.broker.protocol"];
+/// This setting is read only with a listener and a mechanism.
+const CALLBACK_HANDLER: &str = "sasl.server.callback.handler.class";
+const MECHANISMS: [&str; 5] = ["gssapi", "oauthbearer", "plain", "scram-sha-256", "scram-sha-512"];
 
 impl BrokerConfig {
     pub(in crate::config) fn check_protections(&self) -> Result<(), ConfigError> {
@@ -62,8 +69,8 @@ impl BrokerConfig {
         if value.is_empty() {
             return None;
         }
-        if let Some(rest) = name.strip_prefix("listener.name.") {
-            return self.of_misspelled_listener(rest);
+        if let Some(key) = self.protection_of_listener(&visible(name)) {
+            return Some(key);
         }
         let key = self.intended_key(&visible(name)).filter(|_| !layers::is_known(name))?;
         let is_secured = PROTOCOLS.contains(&key) && (value.contains("SSL") || value.contains("SASL"));
@@ -77,28 +84,66 @@ impl BrokerConfig {
                 |key: &String| PROTECTIONS.contains(&&**key) || key.contains("ssl.") || key.contains("sasl.");
             return layers::environment_key(&format!("KAFKA_{rest}")).filter(is_of_security);
         }
-        let key = self.intended_key(&layers::dotted(name.strip_prefix("KAFKA_")?))?;
-        PROTECTIONS.contains(&key).then(|| key.to_owned())
+        let name = layers::dotted(name.strip_prefix("KAFKA_")?);
+        let of_node = || self.intended_key(&name).filter(|key| PROTECTIONS.contains(key)).map(str::to_owned);
+        self.protection_of_listener(&name).or_else(of_node)
     }
 
     /// Like [`suggested_key`], but wary of TLS, for which clients have similar variables such as `KAFKA_SSL_ENABLED`.
     fn intended_key(&self, name: &str) -> Option<&'static str> {
         let has_tls = self.listeners.iter().any(|endpoint| endpoint.protocol.has_tls());
         let is_abbreviated = |key: &str| key.strip_prefix(name).is_some_and(|rest| rest.starts_with('.'));
-        suggested_key(name).filter(|key| !key.starts_with("ssl.") || has_tls && !is_abbreviated(key))
+        let extended = || PROTECTIONS.into_iter().find(|key| dotted(name).starts_with(key));
+        suggested_key(name).or_else(extended).filter(|key| !key.starts_with("ssl.") || has_tls && !is_abbreviated(key))
     }
 
-    /// Recognises a listener's name in upper case, or with the dots that a variable makes of its underscores.
-    fn of_misspelled_listener(&self, rest: &str) -> Option<String> {
-        let prefix = |listener: &str| format!("{}.", listener.to_lowercase());
-        if self.protocol_map.keys().any(|listener| rest.starts_with(&prefix(listener))) {
+    /// Returns the working name of the protection that `name` sets for one of this node's listeners. Any part may be
+    /// misspelled: the prefix, the listener, the mechanism or the key. A correct name is returned unchanged.
+    fn protection_of_listener(&self, name: &str) -> Option<String> {
+        let lower = name.to_ascii_lowercase();
+        let (prefix, rest) = lower.split_once(SEPARATORS)?;
+        if osa_distance(prefix, "listener") > 1 {
             return None;
         }
-        let dotted = |text: &str| text.to_ascii_lowercase().replace(['_', '-'], ".");
-        let prefixes = self.listeners.iter().map(|endpoint| prefix(&endpoint.listener));
-        let own = prefixes.filter(|own| dotted(rest).starts_with(&dotted(own))).max_by_key(String::len)?;
-        let key = rest.get(own.len()..).filter(|key| PROTECTIONS.iter().any(|known| key.ends_with(known)))?;
-        Some(format!("listener.name.{own}{key}"))
+        let without_word = rest.split_once(SEPARATORS).filter(|(word, _)| osa_distance(word, "name") <= 1);
+        let rest = without_word.map_or(rest, |(_, rest)| rest);
+        let readings = splits(rest).filter_map(|(head, tail)| Some((head, tail, self.intended_key(tail)?)));
+        let protections = readings.filter(|(.., key)| PROTECTIONS.contains(key));
+        let (head, _, key) = protections.min_by_key(|(_, tail, key)| osa_distance(tail, key))?;
+        // These apply to the whole node only.
+        if key.ends_with(".class.name") {
+            return Some(key.to_owned());
+        }
+        let is_of_tls = key.starts_with("ssl.");
+        let is_listener = self.protocol_map.keys().any(|listener| listener.eq_ignore_ascii_case(head));
+        let with_mechanism = split_mechanism(head).filter(|_| !is_of_tls && !is_listener);
+        if key == CALLBACK_HANDLER && with_mechanism.is_none() {
+            return None;
+        }
+        let (head, mechanism) = with_mechanism.map_or((head, String::new()), |(head, it)| (head, format!("{it}.")));
+        let can_use = |it: &Endpoint| if is_of_tls { it.protocol.has_tls() } else { it.protocol.has_sasl() };
+        let listener = self.intended_listener(head, layers::is_known(name), can_use)?;
+        Some(format!("listener.name.{listener}.{mechanism}{key}"))
+    }
+
+    /// Returns the listener of this node that `given` means, in lower case. Nodes may share their settings, so a
+    /// well-formed key with an unrelated name is taken to be for another node.
+    fn intended_listener(
+        &self,
+        given: &str,
+        is_well_formed: bool,
+        can_use: impl Fn(&Endpoint) -> bool,
+    ) -> Option<String> {
+        let plain = dotted(given);
+        let is_defined = self.protocol_map.keys().any(|listener| dotted(listener) == plain);
+        let is_similar = |own: &str| {
+            let has_word = |text: &str, word: &str| format!(".{text}.").contains(&format!(".{word}."));
+            has_word(own, &plain) || has_word(&plain, own) || osa_distance(own, &plain) <= (own.len() / 4).min(2)
+        };
+        let is_meant = |own: &str| if is_defined { own == plain } else { !is_well_formed || is_similar(own) };
+        let own = self.listeners.iter().filter(|it| can_use(it)).map(|it| it.listener.to_lowercase());
+        own.filter(|own| is_meant(&dotted(own)))
+            .min_by_key(|own| (osa_distance(&dotted(own), &plain), osa_distance(own, given)))
     }
 
     /// Whether a secret that this node would accept from clients is nothing but an unresolved `${provider:key}`.
@@ -117,6 +162,27 @@ impl BrokerConfig {
     }
 }
 
+/// A variable turns underscores into dots, and users mix up all three.
+const SEPARATORS: [char; 3] = ['.', '_', '-'];
+
+fn dotted(name: &str) -> String {
+    name.to_ascii_lowercase().replace(SEPARATORS, ".")
+}
+
+/// Returns every way to divide `name` at a separator, and also `name` with nothing before it.
+fn splits(name: &str) -> impl Iterator<Item = (&str, &str)> {
+    let divided = name.match_indices(SEPARATORS).map(|(at, _)| (&name[..at], &name[at + 1..]));
+    std::iter::once(("", name)).chain(divided)
+}
+
+/// Separates a listener's name from the SASL mechanism that follows it.
+fn split_mechanism(name: &str) -> Option<(&str, &'static str)> {
+    splits(name).find_map(|(listener, tail)| {
+        let mechanism = MECHANISMS.into_iter().find(|known| osa_distance(&dotted(tail), &dotted(known)) <= 1)?;
+        Some((listener, mechanism))
+    })
+}
+
 /// Removes what an editor does not show, such as a byte order mark and the zeros of UTF-16.
 fn visible(text: &str) -> String {
     text.chars().filter(char::is_ascii_graphic).collect()
@@ -131,9 +197,9 @@ mod tests {
         "node.id=1",
         "controller.quorum.voters=2@localhost:9093",
         "controller.listener.names=CONTROLLER",
-        "listeners=INSIDE://:9092,MY_TLS://:9094",
+        "listeners=INSIDE://:9092,MY://:9095,MY_TLS://:9094,LOGIN-9096://:9096",
         "inter.broker.listener.name=INSIDE",
-        "listener.security.protocol.map=INSIDE:PLAINTEXT,MY_TLS:SSL,CONTROLLER:PLAINTEXT,OTHER:SSL",
+        "listener.security.protocol.map=INSIDE:PLAINTEXT,MY:PLAINTEXT,MY_TLS:SSL,LOGIN-9096:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT,OTHER:SSL",
     ];
     const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     const USERS: &str = "listener.name.inside.plain.sasl.jaas.config=PlainLoginModule required";
@@ -170,6 +236,37 @@ mod tests {
     }
 
     #[test]
+    fn the_advice_names_a_key_that_is_applied() {
+        let tls = "listener.name.my_tls.ssl.client.auth";
+        let issuer = "listener.name.login-9096.oauthbearer.sasl.oauthbearer.expected.issuer";
+        for (name, key) in [
+            ("listener.name.my.tls.ssl.client.auth", tls),
+            ("listener.name.my_tls.ssl.client.auht", tls),
+            ("listener.name.my_tls.ssl.client.authentication", tls),
+            ("listener.name.my_tls.plain.ssl.client.auth", tls),
+            ("listener.name.my_tl.ssl.client.auth", tls),
+            ("listener.name.ssl.client.auth", tls),
+            ("listener.my_tls.ssl.client.auth", tls),
+            ("listeners.name.my_tls.ssl.client.auth", tls),
+            ("ssl.client.authentication", "ssl.client.auth"),
+            ("listener.name.inside.authorizer.class.name", "authorizer.class.name"),
+            ("sasl.oauthbearer.expected.audiences", "sasl.oauthbearer.expected.audience"),
+            ("listener.name.login.9096.oauthbearer.sasl.oauthbearer.expected.issuer", issuer),
+            ("listener.name.login-9096.oauthbaerer.sasl.oauthbearer.expected.issuer", issuer),
+        ] {
+            let variable = format!("KAFKA_{}", name.replace('_', "__").replace('-', "___").replace('.', "_"));
+            for (file, variable) in
+                [(format!("{name}=required"), String::new()), (String::new(), variable.to_uppercase())]
+            {
+                let text = rejection(file.as_bytes(), &variable);
+                assert!(text.contains(&format!("Set {key} instead")), "{file}{variable}: {text}");
+            }
+            let text = rejection(format!("{name}=required\n{key}=required").as_bytes(), "");
+            assert!(!text.contains("is not applied"), "{name}: {text}");
+        }
+    }
+
+    #[test]
     fn a_protection_that_the_encoding_hides_prevents_startup() {
         let marked = format!("\u{feff}{AUTHORIZER}\n");
         let utf16 = Vec::from_iter(marked.encode_utf16().flat_map(u16::to_le_bytes));
@@ -192,6 +289,12 @@ mod tests {
             (&*format!("{AUTHORIZER}\nauthorizer.class=a.B"), "KAFKA_CFG_AUTHORIZER_CLASS_NAME"),
             ("authorizer.class=", "KAFKA_CFG_NUM_PARTITIONS"),
             ("", "KAFKA_SSL_ENABLED"),
+            ("listener.name.my.ssl.client.auth=required", "KAFKA_LISTENER_NAME_ELSEWHERE_SSL_CLIENT_AUTH"),
+            (
+                "confluent.metadata.server.ssl.client.authentication=REQUIRED",
+                "KAFKA_LISTENER_NAME_MY_TLS_SSL_KEY_CREDENTIALS",
+            ),
+            ("listener.name.login-9096.scram-sha-512.connections.max.reauth.ms=1", ""),
             ("\u{feff}# A comment\nnum.partitons=3", "KAFKA_SSL_TRUSTSTORE_FILENAME"),
             ("security.inter.broker.protocl=PLAINTEXT", "KAFKA_SECURITY_PROTOCOL"),
             ("listener.name.other.ssl.client.auth=required", "KAFKA_LISTENER_NAME_MY__TLS_SSL_CLIENT_AUTH"),
