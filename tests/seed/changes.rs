@@ -2,6 +2,8 @@
 
 use super::starting::{options, start, texts};
 use crate::fixture::*;
+use kafka_protocol::messages::CreatePartitionsRequest;
+use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use ottla_broker::boot::{self, Options};
 use ottla_metadata::notes::{Note, NoteKind};
 use ottla_metadata::requests::{Request, Reset};
@@ -56,6 +58,20 @@ fn start_without_note(dir: &Path, seed: &str) -> Broker {
     broker
 }
 
+fn grow(broker: &Broker, count: i32) {
+    let grown = CreatePartitionsTopic::default().with_name(name("t")).with_count(count).with_assignments(None);
+    let request = CreatePartitionsRequest::default().with_topics(vec![grown]).with_timeout_ms(60_000);
+    assert_eq!(broker.connect().call(&request, 3).results[0].error_code, 0);
+}
+
+fn start_with_controls(dir: &Path, options: Options) -> Broker {
+    Broker::of(Options { test_controls: true, port: Some(0), admin_file: Some(dir.join("admin")), ..options })
+}
+
+fn control(dir: &Path, path: &str, body: &str) {
+    super::copies::http(&dir.join("admin"), &format!("POST /control/{path}"), body);
+}
+
 fn setting(broker: &Broker, topic: &str, key: &str) -> Option<String> {
     broker.node().unwrap().node().metadata.image().topic_configs(topic)?.get(key).cloned()
 }
@@ -85,10 +101,11 @@ fn saved_declarations_keep_their_format() {
     let dir = tempfile::tempdir().unwrap();
     let broker = start(dir.path(), SEED);
     let topic = concat!(
-        r#"{"partitions":1,"replicas":null,"config":{"compression.type":"gzip","segment.ms":"100000000"},"#,
+        r#""partitions":1,"replicas":null,"config":{"compression.type":"gzip","segment.ms":"100000000"},"#,
         r#""records":167950154,"schemas":[1128175887],"groups":1941773974}"#
     );
-    assert_eq!(note(&broker, "seed/topic/t").unwrap(), topic);
+    let id = ottla_base::ids::uuid_to_text(broker.node().unwrap().node().metadata.image().topic("t").unwrap().id);
+    assert_eq!(note(&broker, "seed/topic/t").unwrap(), format!(r#"{{"id":"{id}",{topic}"#));
     assert_eq!(note(&broker, "seed/subject/t-key").unwrap(), r#"{"compatibility":null,"latest":1128175887}"#);
 }
 
@@ -97,8 +114,7 @@ fn an_unchanged_declaration_starts_whatever_clients_have_done() {
     let dir = tempfile::tempdir().unwrap();
     let broker = start(dir.path(), SEED);
     let mut client = broker.connect();
-    delete(&mut client, "t");
-    create(&mut client, "t", 2, &[("segment.ms", "300000000")]);
+    grow(&broker, 2);
     produce(&mut client, "t", batch(&["mine"]));
     broker.stop();
     let moved = dir.path().join("moved.yaml");
@@ -106,25 +122,80 @@ fn an_unchanged_declaration_starts_whatever_clients_have_done() {
     std::fs::write(&moved, format!("# Moved.\n{}", SEED.replace(", {value: b}]", "]\n  records_file: r.jsonl")))
         .unwrap();
     let broker = Broker::of(Options { seed: Some(moved), ..options(dir.path(), "", &[]) });
-    assert_eq!(texts(&mut broker.connect(), "t"), ["mine"]);
+    assert_eq!(texts(&mut broker.connect(), "t"), ["a", "b", "mine"]);
     broker.stop();
     // The declaration may follow what the topic has become.
     let broker = start(dir.path(), &SEED.replace("partitions: 1", "partitions: 2"));
-    assert_eq!(texts(&mut broker.connect(), "t"), ["mine"]);
+    assert_eq!(texts(&mut broker.connect(), "t"), ["a", "b", "mine"]);
 }
 
 #[test]
 fn the_declaration_outlasts_a_reset() {
     let dir = tempfile::tempdir().unwrap();
-    let admin_file = dir.path().join("admin");
     for body in ["{}", r#"{"keep_topics":true}"#] {
         let seed = "topics: [{name: t, records: [{value: a}]}]";
-        let (admin, seeded) = (Some(admin_file.clone()), options(dir.path(), seed, &[]));
-        let broker = Broker::of(Options { test_controls: true, port: Some(0), admin_file: admin, ..seeded });
-        super::copies::http(&admin_file, "POST /control/reset", body);
+        let broker = start_with_controls(dir.path(), options(dir.path(), seed, &[]));
+        control(dir.path(), "reset", body);
         broker.stop();
         assert_rejected(dir.path(), &seed.replace("value: a", "value: b"), "other records");
         start(dir.path(), seed).stop();
+    }
+}
+
+#[test]
+fn the_declaration_follows_a_topic_that_a_reset_has_taken_over() {
+    let dir = tempfile::tempdir().unwrap();
+    let seed = "topics: [{name: t, records: [{value: a}]}]";
+    for body in [r#"{"snapshot":"s"}"#, r#"{"keep_topics":true}"#] {
+        let broker = start_with_controls(dir.path(), options(dir.path(), seed, &[]));
+        control(dir.path(), "snapshots", r#"{"name":"s"}"#);
+        let mut client = broker.connect();
+        delete(&mut client, "t");
+        create(&mut client, "t", 1, &[]);
+        produce(&mut client, "t", batch(&["mine"]));
+        control(dir.path(), "reset", body);
+        broker.stop();
+        assert_rejected(dir.path(), &seed.replace("value: a", "value: b"), "other records");
+        start(dir.path(), seed).stop();
+    }
+}
+
+#[test]
+fn a_clients_topic_does_not_inherit_the_declaration_of_a_deleted_one() {
+    let seed = "topics: [{name: t, records: [{value: a}]}]";
+    for is_reset in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        start(dir.path(), seed).stop();
+        let broker = start_with_controls(dir.path(), Broker::options(dir.path(), &[]));
+        // After a reset, the new topic has the id of the deleted one.
+        if is_reset {
+            control(dir.path(), "reset", "{}");
+        } else {
+            delete(&mut broker.connect(), "t");
+        }
+        let mut client = broker.connect();
+        create(&mut client, "t", 1, &[]);
+        produce(&mut client, "t", batch(&["secret"]));
+        broker.stop();
+        assert_rejected(dir.path(), seed, "another record at offset 0");
+    }
+}
+
+#[test]
+fn a_topic_without_a_saved_declaration_may_have_grown() {
+    let seed = |count: i32| {
+        format!(
+            "topics: [{{name: t, partitions: {count}, records: [{{value: a}}, {{value: b}}, {{value: c}}, {{value: d}}]}}]"
+        )
+    };
+    for count in [2, 4] {
+        let dir = tempfile::tempdir().unwrap();
+        let broker = start_without_note(dir.path(), &seed(2));
+        grow(&broker, 4);
+        broker.stop();
+        assert_rejected(dir.path(), &seed(count).replace("value: d", "value: masked"), "partition ");
+        assert_rejected(dir.path(), &seed(1), "another record");
+        assert_eq!(texts(&mut start(dir.path(), &seed(count)).connect(), "t"), ["a", "c"]);
     }
 }
 

@@ -8,7 +8,7 @@ use super::commit::commit;
 use super::content::spool_all;
 use super::differences;
 use super::failure::Failure;
-use super::notes::{self, Noted, TopicNote};
+use super::notes::{self, TopicNote};
 use super::register::register;
 use super::restore::{Filled, restore};
 use super::subjects;
@@ -135,7 +135,8 @@ pub async fn after_reset(node: &Arc<Node>) -> Result<(), Failure> {
             writer.write(declared, topic).await?;
         }
     }
-    Ok(())
+    // The records follow the former end of a kept topic, where a comparison would not find them.
+    run.save_declarations(&Vec::from_iter(declared.topics.iter().filter(|it| is_complete(&image, &seed, it)))).await
 }
 
 /// The value of the topic setting [`SEEDING`]. It identifies the writer, and is removed once all records are written.
@@ -221,8 +222,7 @@ impl<'a> Run<'a> {
 
     fn at_startup(node: &'a Arc<Node>, seed: &'a Seed) -> Run<'a> {
         let run = Run::new(node, seed);
-        let image = node.metadata.image_full();
-        let is_checked = |topic: &Topic| topic.is_optional || image.topic(&topic.name).is_some() && run.is_noted(topic);
+        let is_checked = |topic: &Topic| topic.is_optional || run.is_noted(topic);
         Run { unchecked: run.topics.iter().copied().filter(|topic| !is_checked(topic)).collect(), ..run }
     }
 
@@ -237,19 +237,27 @@ impl<'a> Run<'a> {
     /// Saves the declarations of these topics, which must have been applied.
     async fn save_declarations(&self, topics: &[&Topic]) -> Result<(), Failure> {
         let changed = topics.iter().filter(|topic| !topic.is_optional && !self.is_noted(topic));
-        notes::store(self.node, changed.map(|topic| self.note_of(topic).to_note(&topic.name)).collect()).await
+        let image = self.node.metadata.image_full();
+        let changed = Vec::from_iter(changed.filter_map(|it| Some(self.note_of(it).into_note(image.topic(&it.name)?))));
+        notes::store(self.node, changed).await
     }
 
     /// Fails if the metadata shows that an existing topic differs from its declaration.
     fn check_declarations(&self) -> Result<(), Failure> {
         let image = self.node.metadata.image_full();
         for declared in self.unchecked.iter().filter(|topic| image.topic(&topic.name).is_some()) {
-            let of_settings = |noted| differences::of_settings(self.node, &image, self.seed, declared, noted);
+            let of_settings =
+                |noted: &TopicNote| differences::of_settings(self.node, &image, self.seed, declared, noted);
             let found = match &TopicNote::stored(&image, &declared.name) {
                 Some(noted) => [of_settings(noted), differences::of_contents(&self.note_of(declared), noted)].concat(),
                 // The marker's checksum covers the settings.
                 None if SeedingMarker::of(&image, &declared.name).is_some() => Vec::new(),
-                None => of_settings(&TopicNote::default()),
+                None => {
+                    // Clients may have added partitions. The records show whether the topic began with fewer.
+                    let count = image.topic(&declared.name).map_or(0, |topic| topic.partition_count());
+                    let partitions = declared.partitions.filter(|wanted| (*wanted as usize) < count);
+                    of_settings(&TopicNote { partitions, ..TopicNote::default() })
+                }
             };
             if !found.is_empty() {
                 return Err(differences::rejection(declared, &found));
@@ -420,10 +428,6 @@ impl<'a> Run<'a> {
             checksum: None,
             started_ms: Some(self.node.data_time().wall_ms),
         });
-        // A note outlives its topic, and other nodes must not take it for that of the new one.
-        let has_note = |topic: &Topic| TopicNote::stored(&self.node.metadata.image(), &topic.name).is_some();
-        let outdated = topics.iter().filter(|topic| has_note(topic) && !self.is_noted(topic));
-        notes::store(self.node, outdated.map(|topic| TopicNote::removal(&topic.name)).collect()).await?;
         let results = self.create(topics, Creation::Create(mark)).await?;
         self.catch_up().await?;
         let created = Vec::from_iter(results.iter().filter(|(_, error)| !error.is_failure()).map(|(topic, _)| *topic));

@@ -29,6 +29,10 @@ use std::sync::Arc;
 const FETCH_BYTES: i32 = 1 << 20;
 /// No batch of a seed is larger.
 const BATCH_BYTES_MAX: usize = super::FILE_BYTES_MAX as usize;
+/// Each guess of a topic's first partition count sorts all its declared records, so a large seed gets fewer guesses.
+const GUESSED_RECORDS_MAX: usize = 10_000_000;
+const GUESSES_MIN: usize = 8;
+const GUESSES_MAX: usize = 1000;
 
 /// Returns the error for a topic with these differences.
 pub fn rejection(Topic { name, place, .. }: &Topic, differences: &[String]) -> Failure {
@@ -84,16 +88,63 @@ pub fn of_contents(declared: &TopicNote, noted: &TopicNote) -> Vec<String> {
 }
 
 /// Compares the declared records with the topic's. Records that have been deleted, or were appended by clients, are no
-/// difference.
+/// difference. Neither are added partitions, although the records were spread over the original ones.
 pub async fn of_records(writer: Writer<'_>, declared: &Topic, topic: &TopicImage) -> Result<Option<String>, Failure> {
+    let count = topic.partition_count();
+    let wanted = count.min(declared.partitions.unwrap_or(writer.node.config.topics.num_partitions) as usize);
+    // Records with fixed offsets name their partitions.
+    let first = if declared.kept_offsets.is_some() { count } else { wanted };
+    let cursors = writer.spread_over(declared, first).await.map_err(|error| unreadable(declared, &error))?;
+    let outcome = compare(writer, declared, topic, cursors).await;
+    if let Ok(Outcome::Same { .. }) = outcome {
+        return Ok(None);
+    }
+    // The declaration may have followed the topic's growth, or the node's default may have changed.
+    if declared.kept_offsets.is_none() && (declared.partitions.is_none() || first == count) {
+        let guesses = (GUESSED_RECORDS_MAX / writer.seed.record_count(declared).max(1)).clamp(GUESSES_MIN, GUESSES_MAX);
+        for guess in std::iter::once(count).chain(1..count).filter(|guess| *guess != first).take(guesses) {
+            // This fails if a record names a higher partition.
+            let Ok(cursors) = writer.spread_over(declared, guess).await else { continue };
+            // Any guess would fit partitions whose records have expired.
+            if let Ok(Outcome::Same { has_match }) = compare(writer, declared, topic, cursors).await
+                && (has_match || guess == count)
+            {
+                return Ok(None);
+            }
+        }
+    }
+    Ok(match outcome? {
+        Outcome::Same { .. } => None,
+        Outcome::Different(how) => Some(how),
+    })
+}
+
+enum Outcome {
+    /// `has_match` is false if the topic has none of the declared records any more.
+    Same {
+        has_match: bool,
+    },
+    Different(String),
+}
+
+fn unreadable(declared: &Topic, why: &dyn std::fmt::Display) -> Failure {
+    Failure::Unavailable(format!("{} cannot be compared with its declaration: {why}", declared.name))
+}
+
+/// Compares the first partitions of the topic, each with one of `cursors`.
+async fn compare(
+    writer: Writer<'_>,
+    declared: &Topic,
+    topic: &TopicImage,
+    cursors: Vec<Cursor>,
+) -> Result<Outcome, Failure> {
     let node = writer.node;
-    let unreadable = |why: &dyn std::fmt::Display| {
-        Failure::Unavailable(format!("{} cannot be compared with its declaration: {why}", declared.name))
-    };
-    let partitions = Vec::from_iter(topic.partitions.keys().map(|index| (Arc::clone(&topic.name), *index)));
+    let unreadable = |why: &dyn std::fmt::Display| unreadable(declared, why);
+    let indexes = topic.partitions.keys().take(cursors.len());
+    let partitions = Vec::from_iter(indexes.map(|index| (Arc::clone(&topic.name), *index)));
     let starts = offsets::of_partitions(node, partitions.clone(), OffsetSpec::Start).await;
     let ends = offsets::of_partitions(node, partitions.clone(), OffsetSpec::LogEnd).await;
-    let cursors = writer.by_partition(declared, topic).await.map_err(|error| unreadable(&error))?;
+    let mut has_match = false;
     let image = node.metadata.image_full();
     let retention = image.topic_configs(&declared.name).and_then(|it| it.get(RETENTION_MS));
     for (partition, records) in partitions.iter().zip(cursors) {
@@ -104,21 +155,34 @@ pub async fn of_records(writer: Writer<'_>, declared: &Topic, topic: &TopicImage
         let kept_end = declared.kept_offsets.as_ref().and_then(|logs| logs.get(&index)).map_or(0, |log| log.end);
         // Two copies of a topic need not have an offset in common, and retention cannot explain that.
         if (1..=start).contains(&kept_end) && start < end && retention.is_some_and(|ms| ms == "-1") {
-            return Ok(Some(format!("partition {index} starts at offset {start}, after the declared records")));
+            return Ok(Outcome::Different(format!(
+                "partition {index} starts at offset {start}, after the declared records"
+            )));
         }
-        let mut expected =
-            Expected { records, position: 0, kept_end, schema_ids: writer.schema_ids, producer_id: None };
+        let mut expected = Expected {
+            records,
+            position: 0,
+            kept_end,
+            schema_ids: writer.schema_ids,
+            producer_id: None,
+            has_match: false,
+        };
         let other = expected.first_difference(node, topic, index, start..end).await;
         if let Some(offset) = other.map_err(|error| unreadable(&error))? {
-            return Ok(Some(format!("partition {index} has another record at offset {offset}")));
+            return Ok(Outcome::Different(format!("partition {index} has another record at offset {offset}")));
         }
         if end < kept_end || expected.skip_to(end).map_err(|error| unreadable(&error))?.is_some() {
             let missing = format!("partition {index} is missing the records from offset {end}");
             // With Apache Kafka's controllers, no marker shows that another broker is still writing.
-            return if node.controller.is_kafka() { Err(unreadable(&missing)) } else { Ok(Some(missing)) };
+            return if node.controller.is_kafka() {
+                Err(unreadable(&missing))
+            } else {
+                Ok(Outcome::Different(missing))
+            };
         }
+        has_match |= expected.has_match;
     }
-    Ok(None)
+    Ok(Outcome::Same { has_match })
 }
 
 /// The declared records of a partition that have not been compared yet.
@@ -131,6 +195,7 @@ struct Expected<'a> {
     schema_ids: &'a [i32],
     /// The producer of the last record that has matched. Its further records are from a seed, not from a client.
     producer_id: Option<i64>,
+    has_match: bool,
 }
 
 impl Expected<'_> {
@@ -158,7 +223,7 @@ impl Expected<'_> {
                     match self.skip_to(offset)? {
                         // The log can start inside a batch.
                         _ if offset < first => {}
-                        Some(next) if next == offset && self.is_next(&header, &record)? => {}
+                        Some(next) if next == offset && self.is_next(&header, &record)? => self.has_match = true,
                         None if offset >= self.kept_end && self.producer_id != Some(header.producer_id) => {
                             return Ok(None);
                         }

@@ -43,6 +43,7 @@ pub(crate) use apply::{at_startup, seed_of};
 pub use failure::Failure;
 pub(crate) use load::load_spooled;
 pub use load::{Loaded, SEPARATOR_VARIABLE, Sources, TOPICS_VARIABLE, VARIABLE, enables_registry, registry_port};
+pub(crate) use notes::carry_notes;
 pub use records::{BYTES_MAX, OVERHEAD_BYTES, PREFIX_BYTES};
 pub use text::FILE_BYTES_MAX;
 pub use topics::PARTITIONS_MAX;

@@ -8,12 +8,14 @@ use super::failure::Failure;
 use crate::node::Node;
 use crate::node::declared::{Seed, Topic};
 use ottla_base::config::TopicOverrides;
-use ottla_metadata::MetadataImage;
+use ottla_base::ids::uuid_to_text;
 use ottla_metadata::notes::{Note, NoteKind};
 use ottla_metadata::requests::{Request, Reset};
+use ottla_metadata::{MetadataImage, TopicImage};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 /// With this limit, the records of one request fit into one batch of the controller.
 const NOTES_PER_REQUEST: usize = 1000;
@@ -31,7 +33,25 @@ pub struct TopicNote {
     pub groups: Option<u32>,
 }
 
+/// A note outlives its topic, so it has the topic's id, and says nothing about a later topic of the same name.
+#[derive(Serialize, Deserialize)]
+struct IdentifiedNote {
+    id: String,
+    #[serde(flatten)]
+    declaration: TopicNote,
+}
+
 impl TopicNote {
+    /// Returns the note of the topic that has this name now.
+    pub fn stored(image: &MetadataImage, name: &str) -> Option<TopicNote> {
+        let note = IdentifiedNote::stored(image, name)?;
+        (note.id == uuid_to_text(image.topic(name)?.id)).then_some(note.declaration)
+    }
+
+    pub fn into_note(self, topic: &TopicImage) -> Note {
+        IdentifiedNote { id: uuid_to_text(topic.id), declaration: self }.to_note(&topic.name)
+    }
+
     /// `schema_checksums` is the result of [`schema_checksums`].
     pub fn of(seed: &Seed, topic: &Topic, schema_checksums: &[u32]) -> TopicNote {
         let content = seed.contents.get(&topic.name);
@@ -77,7 +97,7 @@ pub trait Noted: Serialize + DeserializeOwned {
     }
 }
 
-impl Noted for TopicNote {
+impl Noted for IdentifiedNote {
     const PREFIX: &str = "seed/topic/";
 }
 
@@ -106,6 +126,25 @@ pub fn schema_checksums(seed: &Seed) -> Vec<u32> {
 
 fn checksum(value: &Value) -> u32 {
     crc32c::crc32c(value.to_string().as_bytes())
+}
+
+/// Makes the notes follow the topics that a reset has recreated from `before` or from a snapshot. Their ids do not show
+/// this: a restored topic may have a new id, and a client's next topic may get the id of one that the reset has deleted.
+pub async fn carry_notes(node: &Node, before: &MetadataImage, snapshot: Option<&MetadataImage>) -> Result<(), Failure> {
+    let image = node.metadata.image_full();
+    let notes = std::iter::once(&*image).chain(snapshot).flat_map(|it| it.notes(NoteKind::Topic));
+    let names = BTreeSet::from_iter(notes.filter_map(|(name, _)| name.strip_prefix(IdentifiedNote::PREFIX)));
+    let carried = names.into_iter().map(|name| {
+        let declaration = match snapshot.filter(|it| it.topic(name).is_some()) {
+            Some(snapshot) => TopicNote::stored(snapshot, name),
+            None => TopicNote::stored(&image, name).or_else(|| TopicNote::stored(before, name)),
+        };
+        declaration
+            .zip(image.topic(name))
+            .map_or_else(|| IdentifiedNote::removal(name), |(it, topic)| it.into_note(topic))
+    });
+    let changed = Vec::from_iter(carried.filter(|note| image.note(note.kind, &note.name) != note.text));
+    store(node, changed).await
 }
 
 /// Writes the notes, and returns when this node has applied them.

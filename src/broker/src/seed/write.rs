@@ -79,8 +79,13 @@ impl Writer<'_> {
 
     /// Returns the records of each partition.
     pub async fn by_partition(&self, declared: &Topic, topic: &TopicImage) -> io::Result<Vec<Cursor>> {
+        self.spread_over(declared, topic.partition_count()).await
+    }
+
+    /// Returns the records of each partition of a topic that has `count` of them.
+    pub async fn spread_over(&self, declared: &Topic, count: usize) -> io::Result<Vec<Cursor>> {
         let records = self.seed.contents.get(&declared.name).map(|it| Arc::clone(&it.records)).unwrap_or_default();
-        let (count, schema_ids) = (topic.partition_count(), self.schema_ids.to_vec());
+        let schema_ids = self.schema_ids.to_vec();
         tokio::task::spawn_blocking(move || records.by_partition(count, &schema_ids)).await?
     }
 

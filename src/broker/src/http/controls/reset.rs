@@ -85,6 +85,7 @@ async fn replace_topics(nodes: &mut Nodes, snapshot: Option<&Snapshot>, keeps_to
     nodes.catch_up().await?;
     let mut groups = RunningGroups::pause(nodes).await?;
     let kept = if keeps_topics { KeptTopics::read(&nodes.node, snapshot).await } else { KeptTopics::default() };
+    let before = nodes.node.metadata.image_full();
     deletion::delete_all(nodes).await?;
     nodes.all(Step::Forget).await?;
     groups.create_coordinators(nodes).await?;
@@ -96,6 +97,8 @@ async fn replace_topics(nodes: &mut Nodes, snapshot: Option<&Snapshot>, keeps_to
             nodes.catch_up().await?;
         }
     }
+    let carried = Box::pin(crate::seed::carry_notes(&nodes.node, &before, snapshot.map(|it| &*it.image))).await;
+    carried.map_err(|failure| Refusal::unavailable(failure.to_string()))?;
     groups.commit_starts(nodes).await?;
     Ok(groups)
 }
