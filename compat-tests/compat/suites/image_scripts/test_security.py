@@ -53,6 +53,7 @@ def test_only_lines_that_protect_access_or_data_count(case: Case) -> None:
         "listener.security.protocol.map: A:SSL,SSL:SSL",
         "authorizer.class.name = kafka.security.authorizer.AclAuthorizer\r\n",
         "log.retention.hours=-1",
+        "log.retention.bytes=-1",
         "log.dirs=/data",
     ):
         container.write(file, line)
@@ -81,6 +82,32 @@ def test_a_secured_container_restarts_with_its_generated_file(case: Case) -> Non
     container = Container(case)
     for _ in range(2):
         container.run(*BITNAMI, *SASL, *USERS).expect_success()
+
+
+def test_the_unmarked_file_of_an_earlier_release_allows_another_password(case: Case) -> None:
+    container, login = Container(case), "KAFKA_LISTENER_NAME_PLAINTEXT_PLAIN_SASL_JAAS_CONFIG"
+    container.run(*KRAFT, *SASL, f"{login}={PLAIN} ").expect_success()
+    unmarked = container.path(WRITTEN).read_text().partition("# Written")[0]
+    for value in (f"{PLAIN} ", PLAIN.replace("secret", "changed")):
+        container.write(WRITTEN, unmarked)
+        container.run(*KRAFT, *SASL, f"{login}={value}").expect_success()
+    for text in ("listeners=SASL_SSL://:9092", "log.retention.bytes=-1", "ssl.client.auth=required"):
+        container.write(WRITTEN, text)
+        container.run(*KRAFT, "KAFKA_SSL_CLIENT_AUTH=").expect_rejection(f"{WRITTEN} is not read")
+        assert container.path(WRITTEN).read_text() == text
+
+
+def test_the_command_ottla_is_checked_if_it_starts_a_node_without_a_file(case: Case) -> None:
+    container, ottla = Container(case), "/usr/lib/ottla/entrypoint ottla"
+    container.run(command=ottla).expect_success()
+    container.run(*USERS, command=ottla).expect_rejection("KAFKA_CLIENT_USERS is Bitnami's")
+    container.run("REDPANDA_ENABLE_SASL=true", command=ottla).expect_rejection("REDPANDA_ENABLE_SASL asks for")
+    container.write(MOUNTED, "listeners=SASL_SSL://:9092")
+    container.write("/mnt/seed.yaml", "")
+    for arguments in ("", "--ui --port 9092", "--seed /mnt/seed.yaml"):
+        container.run(command=f"{ottla} {arguments}").expect_rejection(f"{MOUNTED} is not read")
+    for arguments in (MOUNTED, f"--ui {MOUNTED}", "--version", "--help", "doctor", "kafka-topics --list"):
+        assert container.run(*USERS, command=f"{ottla} {arguments}").output == f"ottla {arguments}\n"
 
 
 def test_variables_that_are_not_applied_prevent_startup(case: Case) -> None:

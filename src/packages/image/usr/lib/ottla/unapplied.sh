@@ -18,18 +18,35 @@ reject_unread_sources() {
 
 # reject_unread_file FILE [APPLIED]
 reject_unread_file() {
-    local line number=0 applied=$'\n'${2-}$'\n'
+    local line number=0
     [[ -f $1 ]] || return 0
     [[ -r $1 ]] || refuse "User $EUID cannot read $1, which may have security settings. Remove the file."
     if [[ $1 == "$WRITTEN_FILE" || $1 == /opt/bitnami/kafka/config/server.properties ]] && is_generated "$1"; then return; fi
     while IFS=$' \t\r' read -r line || [[ -n $line ]]; do
         number=$((number + 1))
-        if [[ $line != [\#!]* && $applied != *$'\n'"$line"$'\n'* ]] && is_protective "$line"; then
+        if [[ $line != [\#!]* ]] && is_protective "$line" && ! is_applied "$line" "${2-}"; then
             refuse "$1 is not read, and its line $number concerns security or how data is kept." \
                 "Move its settings into variables, and remove the file." \
                 "A broker with the default command also reads $MOUNTED_FILE."
         fi
     done <"$1"
+}
+
+# is_applied LINE APPLIED: whether the node has this line, or another value for its key. Earlier releases left their
+# generated file unmarked, and a password in it may have changed since.
+is_applied() {
+    local line key=${1%%[=:[:space:]]*} last=''
+    while IFS=$' \t\r' read -r line; do
+        [[ $line != "$1" ]] || return 0
+        if [[ ${line%%[=:[:space:]]*} == "$key" ]]; then last=$line; fi
+    done <<<"$2"
+    [[ ${last#"$key"} == *[!=:[:space:]]* ]] || return 1
+    # The image has defaults for the directories and the listeners, and those replace nothing that a user has chosen.
+    case $key in
+        log.dir | log.dirs | metadata.log.dir) return 1 ;;
+        log.*) return 0 ;;
+        *) is_protective "$last" ;;
+    esac
 }
 
 # is_protective LINE: whether ignoring this line of a properties file could let somebody in, or lose records.
@@ -40,7 +57,8 @@ is_protective() {
         " log.dir"*/tmp/* | " log.retention.hours=168 " | " zookeeper."*) return 1 ;;
     esac
     case $key in
-        log.dir | log.dirs | metadata.log.dir | log.retention.hours | log.retention.minutes | log.retention.ms | log.cleanup.policy)
+        log.dir | log.dirs | metadata.log.dir | log.retention.hours | log.retention.minutes | log.retention.ms | \
+            log.retention.bytes | log.cleanup.policy)
             name=${key^^} && name=KAFKA_${name//./_}
             [[ -z ${!name-} ]]
             return
@@ -96,7 +114,7 @@ reject_bitnami_variables() {
         if [[ ${!plain-} != "${!name}" ]] && is_security_variable "$name"; then
             refuse "$name is Bitnami's variable, which this container does not read. It concerns security:" \
                 "rename it to $plain, or remove it."
-        elif [[ -z ${!plain-} && -n ${!name} && $name =~ LOG_(DIR|RETENTION_(HOURS|MINUTES|MS)|CLEANUP_POLICY) ]]; then
+        elif [[ -z ${!plain-} && -n ${!name} && $name =~ LOG_(DIR|RETENTION_(HOURS|MINUTES|MS|BYTES)|CLEANUP_POLICY) ]]; then
             refuse "$name is Bitnami's variable, which this container does not read. Data could be lost without it:" \
                 "rename it to $plain, or remove it."
         fi
