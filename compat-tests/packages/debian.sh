@@ -82,6 +82,18 @@ install_package
 test "$(access $config)" = root:root:644
 "${inside[@]}" dpkg-statoverride --remove $config
 
+: it does not change the target of a link
+"${inside[@]}" sh -ec "mv $config /etc/kafka.properties; ln -s /etc/kafka.properties $config"
+install_package | grep 'leads to /etc/kafka.properties'
+test "$(access /etc/kafka.properties)" = root:root:644
+"${inside[@]}" mv /etc/kafka.properties $config
+
+: a user with a shared group can read the configuration, and that group cannot
+"${inside[@]}" sh -ec 'usermod --gid users ottla; groupdel ottla; chown root:root /etc/ottla'
+install_package
+test "$(access /etc/ottla) $(access $config)" = "ottla:root:750 ottla:root:640"
+"${inside[@]}" sh -ec 'groupadd --system ottla; usermod --gid ottla ottla'
+
 : a purge leaves only the records
 "${inside[@]}" dpkg --purge ottla
 test ! -e "$root/usr/bin/ottla"
