@@ -94,7 +94,9 @@ impl Broker {
         // The id follows from `dir`, so that it is the same after a restart with other log directories.
         let mut rng = Rng::from_seed(BuildHasherDefault::<DefaultHasher>::new().hash_one(dir));
         let cluster_id = ("CLUSTER_ID".to_owned(), uuid_to_text(random_uuid(&mut rng)));
-        let environment = Vec::from_iter((!data.join("meta.properties").exists()).then_some(cluster_id));
+        let below = std::fs::read_dir(&data).into_iter().flatten().map(|entry| entry.unwrap().path());
+        let has_data = below.chain([data]).any(|dir| dir.join("meta.properties").exists());
+        let environment = Vec::from_iter((!has_data).then_some(cluster_id));
         Options { properties: Some(file), overrides, environment, ..Options::default() }
     }
 

@@ -225,9 +225,17 @@ fn only_files_outside_the_log_directories_are_written_by_their_path() {
         }
     }
     writers.sort();
-    // The spool is written before the directories are opened, and an ephemeral directory is removed after they are closed.
-    let expected =
-        ["boot/ephemeral.rs", "boot/ready_file.rs", "boot/running.rs", "node/declared/spool.rs", "node/observer.rs"];
+    // The spool and the default directory are written before the directories are opened, and an ephemeral directory is
+    // removed after they are closed.
+    let expected = [
+        "boot/default_dir.rs",
+        "boot/ephemeral.rs",
+        "boot/ready_file.rs",
+        "boot/relocation.rs",
+        "boot/running.rs",
+        "node/declared/spool.rs",
+        "node/observer.rs",
+    ];
     assert_eq!(writers, expected);
 }
 

@@ -170,8 +170,9 @@ class Node(nodes.Node):
 
     def prepare(self) -> None:
         self.properties = self.write_properties(self.bootstrap, self.controller)
-        formats_itself = self.name == OTTLA and not (self.voters or self.format)
-        if not formats_itself and not (self.data / "meta.properties").exists():
+        if self.name == OTTLA and not (self.voters or self.format):
+            self.format_single(self.ottla())
+        elif not (self.data / "meta.properties").exists():
             program = self.java("kafka.tools.StorageTool") if self.name == KAFKA else [self.ottla()]
             options = self.format or self.initial_voters()
             cache.command([*program, "format", "-t", nodes.CLUSTER_ID, "-c", self.properties, *options])

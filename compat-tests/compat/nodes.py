@@ -166,6 +166,12 @@ class Node:
             return []
         return ["--initial-controllers", ",".join(map(with_directory_id, self.voters.split(",")))] if self.voters else ["--standalone"]
 
+    def format_single(self, ottla: str | Path) -> None:
+        """Formats a new single node as a cluster with its own id. If that fails, the node reports the same cause when it starts."""
+        if not any(self.directory.glob("*/meta.properties")):
+            id = base64.urlsafe_b64encode(b"o" + os.urandom(15)).decode().rstrip("=")
+            subprocess.run([ottla, "format", "-t", id, "-c", self.directory / "server.properties", *self.initial_voters()], capture_output=True)
+
     def prepare(self) -> None:
         """Addresses, properties and directory, unless they are there."""
         raise NotImplementedError
@@ -289,11 +295,8 @@ class Ottla(Node):
         if self.voters or self.format:
             if not (self.data / "meta.properties").exists():
                 cache.command([self.binary, "format", "-t", CLUSTER_ID, "-c", self.properties, *(self.format or self.initial_voters())])
-        elif not any(self.directory.glob("*/meta.properties")):
-            # Each single node is a cluster with its own id. If this fails, the directories are formatted already, or the node
-            # reports the same cause when it starts.
-            id = base64.urlsafe_b64encode(b"o" + os.urandom(15)).decode().rstrip("=")
-            subprocess.run([self.binary, "format", "-t", id, "-c", self.properties, *self.initial_voters()], capture_output=True)
+        else:
+            self.format_single(self.binary)
         self.ready_file = self.directory / "ready"
         self.ready_file.unlink(missing_ok=True)
 

@@ -92,8 +92,12 @@ def start_and_use(tap: Program, users: dict[str, Program], sign: str, kind: str,
     tap.tell(f"{port} {fault}")
     bootstrap = f"127.0.0.1:{tap.line()}"
     with nodes.Ottla().directory_only() as node:
-        arguments = (["--ephemeral", "--override", f"listeners=PLAINTEXT://127.0.0.1:{port}"] if kind == "ephemeral"
-                     else [node.write_properties(f"127.0.0.1:{port}", f"127.0.0.1:{controller_port}")])
+        if kind == "ephemeral":
+            arguments = ["--ephemeral", "--override", f"listeners=PLAINTEXT://127.0.0.1:{port}"]
+        else:
+            node.bootstrap, node.controller = f"127.0.0.1:{port}", f"127.0.0.1:{controller_port}"
+            node.prepare()
+            arguments = [node.properties]
         arguments += ["--override", f"advertised.listeners=PLAINTEXT://{bootstrap}"]
         with launched(arguments, admin_port if sign == "/ready" else None) as broker:
             broker.wait_for(SIGNS[sign])

@@ -127,12 +127,16 @@ def free_port() -> int:
             return port
 
 
-def command(run):
+def wrong_before(run: Run) -> str | None:
     for args in run.entry.get("before", []):
         done = run.call(args)
         if done.returncode:
             return f"{args}: {done.stderr}"
-    return run.wrong_steps([run.entry]) or run.wrong_files()
+    return None
+
+
+def command(run):
+    return wrong_before(run) or run.wrong_steps([run.entry]) or run.wrong_files()
 
 
 def text_of(path: Path) -> str | None:
@@ -145,6 +149,8 @@ def text_of(path: Path) -> str | None:
 
 def node(run):
     entry, ready = run.entry, run.dir / "ready"
+    if wrong := wrong_before(run):
+        return wrong
     stale = text_of(ready)
     with open(run.dir / "output", "wb") as log:
         process = run.start([*entry["args"], *([] if "OTTLA_READY_FILE" in run.env else ["--ready-file", str(ready)])], log)

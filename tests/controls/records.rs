@@ -448,7 +448,7 @@ impl Cluster {
             let settings = of_cluster(id, controllers);
             let shared = ["num.partitions=3", "default.replication.factor=3"];
             Controlled::of(&Vec::from_iter(settings.iter().map(String::as_str).chain(shared)), |options| {
-                options.environment.push(("CLUSTER_ID".into(), "MkU3OEVBNTcwNTJENDM2Qg".into()));
+                options.environment = vec![("CLUSTER_ID".into(), "MkU3OEVBNTcwNTJENDM2Qg".into())];
                 (options.admin_listener, options.admin_peers) = (Some(peers[id - 1].1.clone()), peers.clone());
                 options.ui = false;
             })

@@ -124,7 +124,11 @@ fn variables_are_looked_up_by_the_nodes_own_providers_and_their_values_are_never
     let renewed = write_store(dir.path(), "hunter2.pem");
     let environment = [("OPEN_BOB", "hunter2"), ("OPEN_STORE", &renewed), ("CLOSED", "hunter2")];
     let environment = Vec::from(environment.map(|(name, value)| (name.to_owned(), value.to_owned())));
-    let start = || Broker::of(Options { environment: environment.clone(), ..options(dir.path(), &declared) });
+    let start = || {
+        let mut options = options(dir.path(), &declared);
+        options.environment.extend(environment.clone());
+        Broker::of(options)
+    };
     let (broker, location) = (start(), "listener.name.web.ssl.keystore.location");
     set(&broker, &[(JAAS, &users("user_bob=\"${env:OPEN_BOB}\"")), (location, "${env:OPEN_STORE}")]);
 

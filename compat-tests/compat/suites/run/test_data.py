@@ -25,11 +25,18 @@ controller.listener.names=CONTROLLER
 """
 
 
+def with_state_dir(job: Job) -> Path:
+    """Separates the state directory from the temporary one."""
+    job.environment["XDG_STATE_HOME"] = str(job.path / "state")
+    return job.path / "state"
+
+
 def served(job: Job, arguments: str, script: str, **variables: str) -> str:
     """Returns the output of `script`, which runs while `ottla ARGUMENTS` serves."""
     waits = "until [ -e ready ]; do sleep 0.05; echo || exit; done"
     serves = f"ottla {arguments} --stop-with-stdin --ready-file ready"
-    done = job.shell(f"rm -f ready out; {{ {waits}; {script} > out; }} | {serves}", **variables)
+    # The last `echo` keeps the pipe open until the script has ended.
+    done = job.shell(f"rm -f ready out; {{ {waits}; {script} > out; echo; }} | {serves}", **variables)
     assert done.returncode == 0, done
     return (job.path / "out").read_text()
 
@@ -57,6 +64,7 @@ def test_formatting_again_keeps_the_cluster_id(job: Job) -> None:
 
 
 def test_a_cluster_forgets_the_overrides_of_an_earlier_run(job: Job) -> None:
+    with_state_dir(job)
     describes = f"ottla kafka-configs {SERVER} --describe --all --broker 1"
     assert " log.retention.ms=1234 " in served(job, "cluster --nodes 1 --override log.retention.ms=1234", describes)
     later = served(job, "cluster --nodes 1", describes)
@@ -64,20 +72,28 @@ def test_a_cluster_forgets_the_overrides_of_an_earlier_run(job: Job) -> None:
     assert " group.initial.rebalance.delay.ms=3000 " in served(job, "cluster --nodes 1 --strict", describes)
 
 
+def test_a_directory_that_log_dirs_would_split_is_rejected(job: Job) -> None:
+    for arguments in ("--port 0", "cluster --nodes 1", "cluster --nodes 1 --dir a,b"):
+        done = job.shell(f"ottla {arguments}", XDG_STATE_HOME=str(job.path / "a,b"))
+        assert done.returncode == 1 and "must have no comma" in done.stderr, done
+    assert not (job.path / "a").exists()
+
+
 def test_data_in_the_temporary_directory_survives_kills_while_it_moves_to_another_file_system(job: Job) -> None:
     if not os.access("/dev/shm", os.W_OK) or os.stat("/dev/shm").st_dev == job.path.stat().st_dev:
         raise CannotRun("A second file system is needed. Mount a tmpfs at /dev/shm, and set TMPDIR to a disk.")
+    state = with_state_dir(job)
     for arguments, name in (("--port 0", "ottla-logs"), ("cluster --nodes 1", "ottla-cluster")):
         with tempfile.TemporaryDirectory(dir="/dev/shm") as temporary:
             # Releases that used the temporary directory wrote the same files.
             creates = f"ottla kafka-topics {SERVER} --create --topic wide --partitions 50"
             served(job, arguments, f"{creates}; {WRITES}", TMPDIR=temporary, XDG_STATE_HOME=temporary)
             job.environment["TMPDIR"] = temporary
-            staging = job.temporary / f"{name}.moving"
-            for sign in (staging / "partial", staging / "complete", job.temporary / name):
+            staging = state / f"{name}.moving"
+            for sign in (staging / "partial", staging / "complete", state / name):
                 with job.started(*arguments.split()) as process:
                     # A step takes less time than a sleep.
-                    while not (sign.exists() or (job.temporary / name).exists()) and process.poll() is None:
+                    while not (sign.exists() or (state / name).exists()) and process.poll() is None:
                         pass
                     process.kill()
                     assert process.wait() == -signal.SIGKILL

@@ -51,7 +51,9 @@ def test_kafka_server_stop_stops_cleanly(stage: WineSandbox) -> None:
     """The tool sees only the programs of this suite's Wine server."""
     node = nodes.Node({"log.dirs": "data"}, stage.home, id=7)
     address, controller = (f"127.0.0.1:{port}" for port in nodes.free_ports(2))
-    server = stage.start(stage.exe, "kafka-server-start", node.write_properties(address, controller).name)
+    file = node.write_properties(address, controller).name
+    stage.ottla("format", "--standalone", "-c", file)
+    server = stage.start(stage.exe, "kafka-server-start", file)
     server.wait_for("Kafka Server started")
     stage.start(stage.exe, "kafka-server-stop", "--node-id=8").ended()
     assert holders.answers(address)

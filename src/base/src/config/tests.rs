@@ -347,7 +347,7 @@ fn a_listener_of_ones_own_replaces_the_address_of_the_sample() {
 }
 
 #[test]
-fn a_listener_advertised_in_the_environment_binds_all_interfaces() {
+fn a_listener_advertised_in_the_environment_is_bound_unless_listeners_are_set() {
     let bound = |environment: &[(&str, &str)], overrides: &[&str]| {
         let listeners = load(None, environment, overrides).unwrap().listeners;
         let text = |e: &Endpoint| format!("{}://{}:{}", e.listener, e.host.as_deref().unwrap_or_default(), e.port);
@@ -355,7 +355,7 @@ fn a_listener_advertised_in_the_environment_binds_all_interfaces() {
     };
     let advertised = ("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT://kafka:9092,OUTSIDE://[::1]:19092");
     let protocols = ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "PLAINTEXT:PLAINTEXT,OUTSIDE:PLAINTEXT");
-    assert_eq!(bound(&[advertised, protocols], &[]), "PLAINTEXT://0.0.0.0:9092,OUTSIDE://0.0.0.0:19092");
+    assert_eq!(bound(&[advertised, protocols], &[]), "PLAINTEXT://0.0.0.0:9092,OUTSIDE://::1:19092");
     let own = "PLAINTEXT://127.0.0.1:1,OUTSIDE://127.0.0.1:2";
     assert_eq!(bound(&[("KAFKA_LISTENERS", own), advertised, protocols], &[]), own);
     assert_eq!(bound(&[advertised, protocols, ("KAFKA_LISTENERS", own)], &[]), own);

@@ -4,9 +4,11 @@
 //! (`storage.sh`). Data that an earlier release has left in the temporary directory is moved there.
 
 use super::relocation::{self, Relocation};
+use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_os::file::{claim_private_dir, is_lasting_mount, is_writable};
 use ottla_os::locations::{Owner, STATE_DIR_VARIABLE, owner, state_dir};
 use ottla_storage::log_dirs::meta_properties::META_PROPERTIES;
+use ottla_storage::log_dirs::names::log_dir_name;
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -35,7 +37,13 @@ impl Kind {
     }
 
     fn has_data(self, dir: &Path) -> bool {
-        dir.join(if self == Kind::Node { META_PROPERTIES } else { "node-1" }).exists()
+        match self {
+            // A directory that has lost its `meta.properties` must not be left behind either.
+            Kind::Node => {
+                [META_PROPERTIES, &log_dir_name(CLUSTER_METADATA_TOPIC, 0)].iter().any(|it| dir.join(it).exists())
+            }
+            Kind::Cluster => dir.join("node-1").exists(),
+        }
     }
 }
 
@@ -47,6 +55,12 @@ pub enum DefaultDirError {
         .0.option()
     )]
     NoHome(Kind),
+    #[error(
+        "{} cannot be the data directory, because a path in log.dirs must be UTF-8 and must have no comma. Set \
+         {STATE_DIR_VARIABLE} to another directory, or use {}DIRECTORY or --ephemeral.",
+        path.display(), kind.option()
+    )]
+    InvalidPath { kind: Kind, path: PathBuf },
     #[error(
         "Both {} and {} contain data. Delete the one that you do not need, or choose one with {}DIRECTORY.",
         path.display(), temporary.display(), kind.option()
@@ -109,6 +123,9 @@ impl DefaultDir {
             return provided(temporary);
         }
         let path = state_dir().ok_or(DefaultDirError::NoHome(kind))?.join(kind.name());
+        if path.to_str().is_none_or(|text| text.contains(',')) {
+            return Err(DefaultDirError::InvalidPath { kind, path });
+        }
         let is_same = temporary == path
             || temporary.canonicalize().is_ok_and(|it| path.canonicalize().is_ok_and(|own| own == it));
         Ok(DefaultDir { kind, temporary: Some(if is_same { path.clone() } else { temporary }), path })

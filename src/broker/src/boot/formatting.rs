@@ -13,10 +13,9 @@ use ottla_base::rng::Rng;
 use ottla_os::shell::quoted;
 
 /// The settings that decide what `ottla format` writes, or whether it accepts the others. None is secret.
-const FORMAT_SETTINGS: [&str; 14] = [
+const FORMAT_SETTINGS: [&str; 13] = [
     "process.roles",
     "node.id",
-    "broker.id",
     "log.dir",
     "log.dirs",
     "metadata.log.dir",

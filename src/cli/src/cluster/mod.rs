@@ -232,9 +232,13 @@ async fn execute(mut arguments: ClusterArguments) -> io::Result<()> {
     arguments.admin_file = arguments.admin_file.or_else(|| path_in(ADMIN_FILE_VARIABLE));
     arguments.schema_registry_file = arguments.schema_registry_file.or_else(|| path_in(schema_registry::FILE_VARIABLE));
     prepare::check_declared(&arguments)?.iter().for_each(|warning| say(warning));
-    let mut signals = Signals::new()?;
+    // A random seed is picked once, so that all nodes have the same one, also after a restart.
+    let chosen = arguments.for_tests.chosen().map_err(io::Error::other)?;
+    crate::chaos::check_nodes(chosen.chaos, arguments.nodes).map_err(io::Error::other)?;
+    let http_ports = HttpPorts::choose(&arguments, chosen)?;
+    let signals = Signals::new()?;
     let dir = claim_dir(&arguments)?;
-    let served = serve(&arguments, &dir, &mut signals).await;
+    let served = serve(&arguments, &dir, chosen.chaos, http_ports, signals).await;
     let is_in_use = served.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::ResourceBusy);
     if arguments.ephemeral && !is_in_use {
         ephemeral::remove(&dir);
@@ -252,11 +256,13 @@ fn say(line: &str) {
 }
 
 /// Runs the cluster until it is stopped. Returns the control connection that requested the stop, if any.
-async fn serve(arguments: &ClusterArguments, dir: &Path, signals: &mut Signals) -> io::Result<Option<Stopper>> {
-    // A random seed is picked once, so that all nodes have the same one, also after a restart.
-    let chosen = arguments.for_tests.chosen().map_err(io::Error::other)?;
-    crate::chaos::check_nodes(chosen.chaos, arguments.nodes).map_err(io::Error::other)?;
-    let mut http_ports = HttpPorts::choose(arguments, chosen)?;
+async fn serve(
+    arguments: &ClusterArguments,
+    dir: &Path,
+    chaos: Option<ottla_chaos::Settings>,
+    mut http_ports: HttpPorts,
+    mut signals: Signals,
+) -> io::Result<Option<Stopper>> {
     let socket = dir.join(SOCKET);
     if channel::connect(dir, SOCKET).await.is_ok() {
         let text = format!("a cluster is already running in {}", dir.display());
@@ -281,7 +287,7 @@ async fn serve(arguments: &ClusterArguments, dir: &Path, signals: &mut Signals) 
         );
     }
     let mut reserved = http_ports.take_reservations();
-    let nodes = prepare::prepare(arguments, dir, chosen.chaos, &http_ports, &mut reserved)?;
+    let nodes = prepare::prepare(arguments, dir, chaos, &http_ports, &mut reserved)?;
     let nodes: Arc<[Mutex<Node>]> = nodes.into_iter().map(Mutex::new).collect();
     reserved.retain(|it| it.is_shared);
     let (started, has_started) = watch::channel(false);

@@ -46,6 +46,10 @@ pub fn prepare(
     http_ports: &HttpPorts,
     reserved: &mut Vec<Reservation>,
 ) -> io::Result<Vec<Node>> {
+    if cluster_dir.to_str().is_none_or(|text| text.contains(',')) {
+        let why = "a path in log.dirs must be UTF-8 and must have no comma";
+        return Err(io::Error::other(format!("{} cannot be used: {why}", cluster_dir.display())));
+    }
     let dir_of = |id: u16| node::dir_of(cluster_dir, id);
     // Overrides are never saved, because they would apply to later runs that do not ask for them.
     let overrides: Vec<_> = arguments.overrides.iter().map(|text| format!("--override={text}")).collect();
