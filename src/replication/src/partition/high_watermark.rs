@@ -25,6 +25,25 @@ impl<P, F: FetchWait> Partition<P, F> {
         self.waiters.len()
     }
 
+    /// Whether the high watermark may wait for a follower that is about to join the ISR. No event ends that wait if the
+    /// follower stops fetching, so call [`Partition::on_join_check`] periodically while this is true.
+    pub fn has_joining_follower(&self, now: Now) -> bool {
+        matches!(&self.role, Role::Leader(leader) if leader.has_joining_follower(self.peers.lag_ms_max(), now))
+    }
+
+    /// Advances the high watermark past followers that stopped fetching before they joined the ISR.
+    pub fn on_join_check(&mut self, now: Now) -> Vec<(P, AppendResult)> {
+        self.advance_high_watermark(now)
+    }
+
+    /// Lets any fetch of `broker` count as sent after its removal from the ISR, for simulations that plant a bug.
+    #[doc(hidden)]
+    pub fn forget_isr_removal(&mut self, broker: i32) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.followers.entry(broker).and_modify(|follower| follower.leader_end_at_removal = -1);
+        }
+    }
+
     /// Returns the offset up to which the local log counts for the high watermark, given `flush.messages`.
     fn local_end(&mut self) -> i64 {
         let end = self.log.log_end_offset();
@@ -53,7 +72,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         if leader.isr().len() < leader.effective_min_isr(self.min_insync_replicas) {
             return;
         }
-        let high_watermark = leader.replicated_end(local_end, self.log.log_end_offset(), &self.peers, now);
+        let high_watermark = leader.replicated_end(local_end, &self.peers, now);
         let before = self.log.high_watermark();
         let stable_before = self.log.last_stable_offset();
         if high_watermark > before {

@@ -7,8 +7,9 @@
 //! - At most one proposal is in flight. One that was rejected as stale blocks others until newer metadata arrives.
 //! - A proposal stays in flight if a metadata update only repeats the state on which the proposal is based. (Kafka
 //!   drops the proposal, so its high watermark may pass a replica that is about to join.)
-//! - A replica that the controller removed from the ISR holds the high watermark back only once it has caught up again.
-//!   (Kafka waits for up to `replica.lag.time.max.ms` as long as its broker is alive.)
+//! - A follower outside the maximal ISR holds the high watermark back only if it has caught up with records that were
+//!   appended after it left, and only while it keeps fetching. No delayed fetch can show that. (Kafka waits for up to
+//!   `replica.lag.time.max.ms` as long as its broker is alive.)
 //! - A follower is proposed when it has everything below the high watermark *and* below the start of the leader's
 //!   epoch: it then has all that the previous leader acknowledged.
 //! - A leader proposes an ISR without itself only if all that it has acknowledged is committed. It then rejects appends
@@ -24,6 +25,10 @@ use ottla_metadata::requests::AlteredPartition;
 use ottla_storage::log::DeletedPrefix;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// How long the high watermark waits for the next fetch of a follower that is about to join the ISR. A slow follower
+/// gets twice the time between its last two fetches instead, so that it can join too.
+const JOIN_WAIT_MS_MIN: u64 = 1_000;
 
 /// A follower's fetch that the leader has served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,13 +59,20 @@ pub(super) struct Follower {
     /// When this leader began to expect fetches from the follower.
     known_since_mono_ms: u64,
     last_fetch_mono_ms: u64,
+    /// The time between the last two fetches.
+    fetch_interval_ms: u64,
     last_caught_up_mono_ms: Option<u64>,
+    /// The leader's log end offset when the follower last left the maximal ISR, or when this leader began to expect
+    /// it. A fetch that was sent before then has no higher offset.
+    pub leader_end_at_removal: i64,
+    /// Like `last_caught_up_mono_ms`, but only from fetches above `leader_end_at_removal`.
+    caught_up_after_removal_mono_ms: Option<u64>,
     /// Supplies the last fetch time and the last caught-up time while the partition is idle.
     presence: Option<Arc<Presence>>,
 }
 
 impl Follower {
-    fn new(in_sync: bool, now: Now) -> Follower {
+    fn new(in_sync: bool, leader_end: i64, now: Now) -> Follower {
         Follower {
             log_end_offset: -1,
             log_start_offset: -1,
@@ -68,8 +80,11 @@ impl Follower {
             leader_end_at_last_fetch: -1,
             known_since_mono_ms: now.mono_ms,
             last_fetch_mono_ms: 0,
+            fetch_interval_ms: 0,
             // An ISR member gets the full lag time for its first fetch.
             last_caught_up_mono_ms: in_sync.then_some(now.mono_ms),
+            leader_end_at_removal: leader_end,
+            caught_up_after_removal_mono_ms: None,
             presence: None,
         }
     }
@@ -103,16 +118,27 @@ impl Follower {
             None
         };
         self.last_caught_up_mono_ms = self.last_caught_up_mono_ms.max(caught_up);
+        if fetch.log_end_offset > self.leader_end_at_removal {
+            self.caught_up_after_removal_mono_ms = self.caught_up_after_removal_mono_ms.max(caught_up);
+        }
         self.log_end_offset = fetch.log_end_offset.min(end);
         self.log_start_offset = fetch.log_start_offset;
         self.broker_epoch = Some(fetch.broker_epoch);
         self.leader_end_at_last_fetch = fetch.leader_end;
+        self.fetch_interval_ms = now.mono_ms.saturating_sub(self.last_fetch_mono_ms.max(self.known_since_mono_ms));
         self.last_fetch_mono_ms = now.mono_ms;
     }
 
     fn is_caught_up(&self, leader_end: i64, lag_ms_max: u64, now: Now) -> bool {
         let lately = |at: u64| now.mono_ms.saturating_sub(at) <= lag_ms_max;
         self.log_end_offset == leader_end || self.last_caught_up_ms().is_some_and(lately)
+    }
+
+    /// Whether a follower outside the maximal ISR has caught up since it left, and still fetches.
+    fn is_joining(&self, lag_ms_max: u64, now: Now) -> bool {
+        let age_ms = |at: u64| now.mono_ms.saturating_sub(at);
+        self.caught_up_after_removal_mono_ms.is_some_and(|at| age_ms(at) <= lag_ms_max)
+            && age_ms(self.last_fetch_mono_ms) <= self.fetch_interval_ms.saturating_mul(2).max(JOIN_WAIT_MS_MIN)
     }
 }
 
@@ -164,12 +190,14 @@ pub(super) struct LeaderState {
 }
 
 impl LeaderState {
-    /// Starts a leader epoch, or applies new metadata to the `known` state of the same epoch.
+    /// Starts a leader epoch, or applies new metadata to the `known` state of the same epoch. The epoch begins at
+    /// `start`, and the log ends at `end`.
     pub fn new(
         leadership: &Leadership,
         local_id: i32,
         known: Option<LeaderState>,
         start: i64,
+        end: i64,
         now: Now,
     ) -> LeaderState {
         let proposed =
@@ -177,16 +205,10 @@ impl LeaderState {
         let mut followers = BTreeMap::new();
         for id in leadership.replicas.iter().copied().filter(|id| *id != local_id) {
             let before = known.as_ref().and_then(|leader| leader.followers.get(&id)).cloned();
-            let mut follower = before.unwrap_or_else(|| Follower::new(leadership.isr.contains(&id), now));
-            if !leadership.isr.contains(&id) && known.as_ref().is_some_and(|leader| leader.isr.contains(&id)) {
-                // The controller removed this follower from the ISR, e.g. for a full disk. It may stay alive without
-                // fetching, so it must not hold the high watermark back.
-                follower.end_presence();
-                follower.last_caught_up_mono_ms = None;
-            }
-            followers.insert(id, follower);
+            followers.insert(id, before.unwrap_or_else(|| Follower::new(leadership.isr.contains(&id), end, now)));
         }
-        LeaderState {
+        let members = known.as_ref().map(LeaderState::maximal_isr).unwrap_or_default();
+        let mut leader = LeaderState {
             epoch: leadership.epoch,
             partition_epoch: leadership.partition_epoch,
             start_offset: start,
@@ -197,6 +219,22 @@ impl LeaderState {
             followed_ms: known.filter(|it| !it.followers.is_empty()).map_or(now.mono_ms, |it| it.followed_ms),
             is_handover_rejected: false,
             followers,
+        };
+        leader.note_removals(&members, end);
+        leader
+    }
+
+    /// Stops waiting for the former `members` of the maximal ISR that have left it. Their brokers may stay active
+    /// without fetching, for example with a full disk.
+    fn note_removals(&mut self, members: &[i32], leader_end: i64) {
+        for id in members {
+            if !self.is_in_maximal_isr(*id)
+                && let Some(follower) = self.followers.get_mut(id)
+            {
+                follower.end_presence();
+                follower.leader_end_at_removal = leader_end;
+                follower.caught_up_after_removal_mono_ms = None;
+            }
         }
     }
 
@@ -218,6 +256,11 @@ impl LeaderState {
     /// Returns `min.insync.replicas`, capped at the replication factor.
     pub fn effective_min_isr(&self, min_insync_replicas: usize) -> usize {
         min_insync_replicas.min(self.replicas)
+    }
+
+    /// Returns the members of the current and the proposed ISR, some of them twice.
+    fn maximal_isr(&self) -> Vec<i32> {
+        self.isr.iter().chain(self.proposed.iter().flatten()).copied().collect()
     }
 
     fn is_in_maximal_isr(&self, id: i32) -> bool {
@@ -253,18 +296,22 @@ impl LeaderState {
 
     /// Returns the lowest log end offset in the maximal ISR, including the leader's `local_end`. A caught-up follower
     /// that is about to join counts too: it could never join if the high watermark ran ahead of it.
-    pub fn replicated_end(&self, local_end: i64, leader_end: i64, peers: &Peers, now: Now) -> i64 {
+    pub fn replicated_end(&self, local_end: i64, peers: &Peers, now: Now) -> i64 {
         let mut end = local_end;
         for (id, follower) in &self.followers {
             if follower.log_end_offset < end
                 && (self.is_in_maximal_isr(*id)
-                    || follower.is_caught_up(leader_end, peers.lag_ms_max(), now)
-                        && peers.is_eligible(*id, follower.broker_epoch))
+                    || follower.is_joining(peers.lag_ms_max(), now) && peers.is_eligible(*id, follower.broker_epoch))
             {
                 end = follower.log_end_offset;
             }
         }
         end
+    }
+
+    /// Whether a follower outside the maximal ISR may hold the high watermark back.
+    pub fn has_joining_follower(&self, lag_ms_max: u64, now: Now) -> bool {
+        self.followers.iter().any(|(id, it)| !self.is_in_maximal_isr(*id) && it.is_joining(lag_ms_max, now))
     }
 
     /// Proposes to add a follower that has caught up to the ISR.
@@ -357,11 +404,13 @@ impl LeaderState {
         &mut self,
         proposal: &IsrProposal,
         response: Result<AlteredPartition, KafkaError>,
+        leader_end: i64,
     ) -> ProposalFate {
         if !self.is_proposing(proposal) {
             return ProposalFate::Settled;
         }
-        match response {
+        let members = self.maximal_isr();
+        let fate = match response {
             Ok(agreed) => {
                 // A different leader epoch is applied through the next metadata update instead.
                 if agreed.leader_epoch == self.epoch && agreed.partition_epoch >= self.partition_epoch {
@@ -372,15 +421,7 @@ impl LeaderState {
                 ProposalFate::Settled
             }
             // The controller did not apply the proposal. The next fetch may lead to another.
-            Err(error @ (KafkaError::OperationNotAttempted | KafkaError::IneligibleReplica)) => {
-                // A rejected follower may be offline and never fetch again, so it must not hold the high watermark back.
-                let rejected = proposal
-                    .isr
-                    .iter()
-                    .filter(|(id, _)| error == KafkaError::IneligibleReplica && !self.isr.contains(id));
-                for (id, _) in rejected {
-                    self.followers.entry(*id).and_modify(|follower| follower.last_caught_up_mono_ms = None);
-                }
+            Err(KafkaError::OperationNotAttempted | KafkaError::IneligibleReplica) => {
                 self.proposed = None;
                 ProposalFate::Settled
             }
@@ -393,7 +434,9 @@ impl LeaderState {
                 | KafkaError::NewLeaderElected,
             ) => ProposalFate::Settled,
             Err(_) => ProposalFate::Again,
-        }
+        };
+        self.note_removals(&members, leader_end);
+        fate
     }
 
     /// In-sync followers whose log holds `offset`, the most caught up first.

@@ -48,6 +48,8 @@ mod handover_tests;
 #[cfg(test)]
 mod idle_tests;
 mod invariants;
+#[cfg(test)]
+mod join_tests;
 pub mod leader;
 pub mod peers;
 mod repair;
@@ -344,10 +346,10 @@ impl<P, F: FetchWait> Partition<P, F> {
             Role::Leader(leader) if leader.epoch == leadership.epoch => Some(leader.clone()),
             _ => None,
         };
+        let end = self.log.log_end_offset();
         let start_offset = match &known {
             Some(leader) => leader.start_offset,
             None => {
-                let end = self.log.log_end_offset();
                 self.log.assign_epoch_start_offset(leadership.epoch, end)?;
                 self.log.forget_source();
                 if self.membership.is_leader_unclean {
@@ -364,7 +366,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         self.last_truncation = None;
         self.refuses_truncation = false;
         self.repair = RepairState::default();
-        self.role = Role::Leader(LeaderState::new(leadership, self.local_id, known, start_offset, now));
+        self.role = Role::Leader(LeaderState::new(leadership, self.local_id, known, start_offset, end, now));
         Ok(self.advance_high_watermark(now))
     }
 
@@ -467,7 +469,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             self.maybe_shrink_isr(now);
             return (ProposalFate::Settled, self.advance_high_watermark(now));
         }
-        let fate = leader.on_alter_partition_response(proposal, response);
+        let fate = leader.on_alter_partition_response(proposal, response, self.log.log_end_offset());
         (fate, self.advance_high_watermark(now))
     }
 
