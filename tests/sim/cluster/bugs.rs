@@ -61,6 +61,8 @@ pub enum Bug {
     LeadsCutOff,
     /// A leader that no follower reaches considers them all dead, and leads alone.
     EvictsAll,
+    /// A delayed fetch makes a leader wait for a follower that the controller has removed from the ISR.
+    RemovedFollowerAwaited,
 
     /// A partition accepts a delayed marker from an old coordinator after a marker from a newer coordinator.
     OlderCoordinatorHeard,
@@ -146,7 +148,7 @@ pub enum Bug {
 
 impl Bug {
     /// The bugs of the plain workload, each with a seed that finds it.
-    const PLAIN: [(Bug, u64); 26] = [
+    const PLAIN: [(Bug, u64); 27] = [
         (Bug::AckBeforeReplication, 0),
         (Bug::RaisedBeforeTruncation, 3),
         (Bug::TruncatesToHighWatermark, 0),
@@ -173,6 +175,7 @@ impl Bug {
         (Bug::HungForGood, 3),
         (Bug::LeadsCutOff, 3),
         (Bug::EvictsAll, 3),
+        (Bug::RemovedFollowerAwaited, 2),
     ];
 
     /// The bugs of the transactional workload, each with a seed that finds it.

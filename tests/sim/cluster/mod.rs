@@ -4,8 +4,8 @@
 //! In reading order: [`world`] (the event loop), [`network`] (messages and their loss), [`machine`] (how a process
 //! starts and ends), [`quorum`] (controllers, and asking them), [`replicas`] (metadata becomes roles), [`replication`]
 //! (leaders and followers), [`clients`], [`shards`], [`coordinators`], [`faults`], [`troubles`], [`disks`], [`stalls`],
-//! [`truth`] (invariants), [`bugs`], [`excused`]. [`transactions`], [`cleaners`], [`damage`] and [`healthy`] run in
-//! seeds of their own.
+//! [`late_fetch`], [`truth`] (invariants), [`bugs`], [`excused`]. [`transactions`], [`cleaners`], [`damage`] and
+//! [`healthy`] run in seeds of their own.
 //!
 //! These invariants are checked after every event:
 //! - records below a leader's high watermark are at the same offsets, byte for byte, on every later clean leader and on
@@ -32,6 +32,7 @@ mod disks;
 mod excused;
 mod faults;
 mod healthy;
+mod late_fetch;
 mod machine;
 mod network;
 mod quorum;
@@ -163,6 +164,7 @@ const EVERYTHING: &[&str] = &[
     "heartbeat refused",
     "in-sync replicas agreed",
     "in-sync replicas refused",
+    "late fetch of a removed follower",
     "leader cut off one way",
     "leader refuses connections",
     "leader stuck in a read",

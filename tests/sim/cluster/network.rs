@@ -52,6 +52,11 @@ impl Envelope {
         is_news || matches!(message, Message::Raft(_) | Message::Call(_, Call::Decide(_)))
     }
 
+    /// Whether it is a follower's fetch.
+    pub fn is_fetch(&self) -> bool {
+        matches!(self.message, Message::Call(_, Call::Fetch(_)))
+    }
+
     /// Whether handling the message reads or writes partition logs.
     pub fn is_for_logs(&self) -> bool {
         matches!(

@@ -413,7 +413,13 @@ impl World {
         if self.bug == Some(Bug::FormerLifeCounts) {
             fetch.broker_epoch = -1;
         }
-        self.with(id, key, |partition, now| Ok((partition.on_follower_fetch(fetch, now), ())))?;
+        let forgets_removal = self.bug == Some(Bug::RemovedFollowerAwaited);
+        self.with(id, key, |partition, now| {
+            if forgets_removal {
+                partition.forget_isr_removal(fetch.broker);
+            }
+            Ok((partition.on_follower_fetch(fetch, now), ()))
+        })?;
         if self.bug != Some(Bug::JoinsBeforeEpochStart) {
             return Ok(());
         }

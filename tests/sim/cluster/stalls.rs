@@ -59,7 +59,7 @@ impl World {
     }
 
     /// Keeps the producers with this `acks` setting writing for `ms` milliseconds. `None` selects all producers.
-    fn write_for(&mut self, ms: u64, acks: Option<Acks>) -> Run {
+    pub fn write_for(&mut self, ms: u64, acks: Option<Acks>) -> Run {
         let until = self.now + ms;
         while self.now < until {
             let writers = self.producers.iter_mut().filter(|it| acks.is_none() || it.acks == acks);

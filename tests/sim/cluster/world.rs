@@ -139,6 +139,8 @@ pub struct World {
     pub has_extra_faults: bool,
     /// Whether disk space and file descriptors run out temporarily (see `disks`).
     pub lacks: bool,
+    /// Whether a follower's disk fills while its last fetch is delayed (see `late_fetch`).
+    has_late_fetch: bool,
     /// The initial `metadata.version`, if the cluster does not begin with the default.
     pub first_level: Option<i16>,
     /// Whether the controllers have lost all metadata, so the earlier committed state no longer applies.
@@ -199,6 +201,7 @@ impl World {
             },
             has_extra_faults: load == Load::Plain && seed % 5 == 1,
             lacks: has_random_faults && seed % 10 == 5,
+            has_late_fetch: load == Load::Plain && seed % 10 == 2,
             first_level: (load == Load::Plain && seed % 10 == 1)
                 .then(|| 7 + Rng::from_seed(seed ^ 0x1eu64.rotate_left(40)).below(24) as i16),
             is_quorum_lost: false,
@@ -578,6 +581,9 @@ impl World {
         }
         if self.stalls.are_tried {
             self.stall_leaders()?;
+        }
+        if self.has_late_fetch {
+            self.delay_last_fetch()?;
         }
         self.check_metadata_kept()?;
         self.saw("whole");
