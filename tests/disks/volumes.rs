@@ -107,7 +107,8 @@ fn a_topic_that_was_recreated_while_a_directory_was_offline_is_served_after_its_
         for _ in 0..2 {
             start_on_real_disk(&mut world);
             assert_eq!(values_of(&mut world.connect(), &topic, lost, 0), [(0, "new".to_owned())]);
-            assert_eq!(moves::named(&dir, &topic, "-stray").len(), 1);
+            let is_kept = dir.join(format!("{topic}-{lost}")).exists();
+            assert!(!is_kept && moves::named(&dir, &topic, "-stray").is_empty(), "the deleted topic's log is removed");
             world.stop();
         }
     }

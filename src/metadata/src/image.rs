@@ -99,8 +99,8 @@ impl TopicImage {
 
 /// All metadata of a cluster at one offset.
 ///
-/// Two images are equal when their snapshots and provenance are; the offsets of registrations and of the last change do
-/// not count.
+/// Two images are equal when their snapshots and provenance are; the offsets of registrations and of the last change,
+/// and the removals, do not count.
 #[derive(Clone, Debug, Default)]
 pub struct MetadataImage {
     pub(crate) provenance: Provenance,
@@ -126,6 +126,8 @@ pub struct MetadataImage {
     pub(crate) acl_index: AclIndex,
     pub(crate) scram: OrdMap<(i8, String), Arc<UserScramCredentialRecord>>,
     pub(crate) delegation_tokens: OrdMap<String, Arc<DelegationTokenRecord>>,
+    /// What records have removed since the previous published image; not in snapshots.
+    pub(crate) removals: imbl::Vector<crate::removals::Removal>,
 }
 
 impl PartialEq for MetadataImage {

@@ -4,7 +4,8 @@
 //! [`features`] (feature names and what a metadata.version allows), [`apply`] (record replay), [`changes`] (what a
 //! replay changed), [`loader`] (batches and metadata transactions → published images), [`snapshot`] (state → records).
 //! [`acl`] and [`quota`] decide by what the image holds. [`requests`] and [`log_report`] are the messages between
-//! brokers and controllers. [`notes`] are what seeds and resets leave in it.
+//! brokers and controllers. [`notes`] are what seeds and resets leave in it. `removals` tell a starting broker which
+//! logs to delete.
 //!
 //! Run by: the controller thread mutates its own images; all other code reads an `Arc<MetadataImage>` that was
 //! published, from any thread.
@@ -28,6 +29,8 @@ pub mod notes;
 pub mod partition;
 pub mod quota;
 pub mod registration;
+#[doc(hidden)]
+pub mod removals;
 pub mod requests;
 pub mod snapshot;
 #[cfg(test)]

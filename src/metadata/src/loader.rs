@@ -6,6 +6,7 @@
 use crate::apply::ApplyError;
 use crate::changes::Changes;
 use crate::image::{MetadataImage, Provenance};
+use crate::removals::Removal;
 use crate::snapshot::IsrHistory;
 use ottla_record::generated::metadata::MetadataRecord;
 use std::sync::Arc;
@@ -73,7 +74,11 @@ impl MetadataLoader {
                 self.image = begun.image;
                 self.changes = begun.changes;
             }
-            record => self.image.apply(record, offset, &mut self.changes)?,
+            record => {
+                let removals = Removal::by(record, &self.image, log_time_ms);
+                self.image.apply(record, offset, &mut self.changes)?;
+                self.image.removals.extend(removals);
+            }
         }
         self.advance(offset, epoch, log_time_ms);
         Ok(())
@@ -99,6 +104,8 @@ impl MetadataLoader {
         if self.transaction.is_some() {
             return None;
         }
-        Some((Arc::new(self.image.clone()), std::mem::take(&mut self.changes)))
+        let image = Arc::new(self.image.clone());
+        self.image.removals.clear();
+        Some((image, std::mem::take(&mut self.changes)))
     }
 }

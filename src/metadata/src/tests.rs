@@ -333,3 +333,22 @@ fn only_partitions_that_are_losing_replicas_are_visited_for_reassignments() {
         assert!(loader.image().removing_replicas.is_empty());
     }
 }
+
+#[test]
+fn an_image_has_the_removals_since_the_previous_one_but_not_those_that_were_rolled_back() {
+    use crate::removals::{MovedReplica, Removal};
+    let remove = || MetadataRecord::RemoveTopic(RemoveTopicRecord { topic_id: TOPIC });
+    let published = |loader: &mut MetadataLoader| Vec::from_iter(loader.publish().unwrap().0.removals().cloned());
+    let mut loader = full();
+    let (begin, abort) = (BeginTransactionRecord::default(), AbortTransactionRecord::default());
+    replay(&mut loader, [MetadataRecord::BeginTransaction(begin), remove(), MetadataRecord::AbortTransaction(abort)]);
+    assert_eq!(published(&mut loader), []);
+
+    let (replicas, isr, directories) = (Some(vec![1]), Some(vec![1]), Some(vec![DIR_A]));
+    let moved = PartitionChangeRecord { replicas, isr, directories, ..change(TOPIC, 0) };
+    let log_time_ms = 1000 + loader.image().last_offset() + 1;
+    replay(&mut loader, [MetadataRecord::PartitionChange(moved), remove()]);
+    let moved = MovedReplica { topic_id: TOPIC, index: 0, broker: 2, leader_epoch: 0, log_time_ms };
+    assert_eq!(published(&mut loader), [Removal::Replica(moved), Removal::Topic(TOPIC)]);
+    assert_eq!(published(&mut loader), []);
+}

@@ -63,6 +63,8 @@ impl Publisher {
     /// Applies the notices that come in, until all senders are gone.
     pub fn run(mut self, incoming: &Receiver<Notice>) {
         let mut committed: Option<Published> = None;
+        // What the records have removed until the first image is applied.
+        let mut removals = Vec::new();
         // A controller has started with the security settings in its own log, which the first image may have removed.
         let mut may_have_new_security = self.config.roles.controller;
         while let Ok(first) = incoming.recv() {
@@ -70,6 +72,9 @@ impl Publisher {
             // Queued images are applied together.
             for notice in std::iter::once(first).chain(incoming.try_iter()) {
                 may_have_new_security |= matches!(&notice, Notice::Committed(new) if is_broker_wide(&new.changes));
+                if let (Notice::Committed(new), false) = (&notice, self.started) {
+                    removals.extend(new.image.removals().cloned());
+                }
                 match (notice, &mut committed) {
                     (Notice::RetryFailedLogs, _) => retries_failed_logs = true,
                     (Notice::HungDirectories, _) => self.follow_hung_directories(),
@@ -97,6 +102,9 @@ impl Publisher {
                 self.apply_local(&unopened, &image);
             }
             if let Some(published) = committed.take_if(|published| self.may_apply(&published.image)) {
+                if !self.started {
+                    self.replicas.delete_removed(&std::mem::take(&mut removals), &published.image);
+                }
                 self.apply(&published);
             }
         }

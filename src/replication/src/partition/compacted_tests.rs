@@ -342,3 +342,20 @@ fn a_corrupt_epoch_in_the_leaders_batch_does_not_truncate_the_intact_copy() {
     assert_eq!([(); 6].map(|()| fetch(&mut c, 4, Some(2))), [Follow::On; 6]);
     assert_eq!(marks(&mut c, 2), (4, 4));
 }
+
+#[test]
+fn a_copy_that_was_paused_does_not_keep_a_key_that_was_deleted_meanwhile() {
+    let mut c = cluster();
+    for (key, value) in [("deleted later", "secret"), ("x", "a"), ("y", "a")] {
+        c.produce_record(1, Some(key), Some(value));
+    }
+    catch_up(&mut c, 2);
+    delete_secret(&mut c, 1);
+    compact(&mut c, 1, LONG_MS);
+    let has_part = (0..20).any(|_| c.fetch(2) == Follow::On && c.replica(2).repair_offset() == Some(3));
+    assert!(has_part, "the copy does not stop after the key");
+    c.produce_record(1, Some("deleted later"), None);
+    c.produce_record(1, Some("active"), Some("a"));
+    compact(&mut c, 1, LONG_MS);
+    assert!(catch_up(&mut c, 2) && !has_secret(&mut c, 2));
+}

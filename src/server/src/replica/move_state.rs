@@ -48,6 +48,8 @@ pub(super) struct Move {
     pub begun: AtomicBool,
     /// Whether the move has been reported as stalled.
     pub is_held_up: AtomicBool,
+    /// Whether the move has reported that it waits for disk space.
+    pub has_waited_for_space: AtomicBool,
     /// The monotonic time until which the move backs off and lets others run.
     pub backoff_until_ms: AtomicU64,
     pub is_cancelled: AtomicBool,
@@ -65,6 +67,7 @@ impl Move {
             future: Mutex::new(Future::Closed { clean: future.clean }),
             begun: AtomicBool::new(false),
             is_held_up: AtomicBool::new(false),
+            has_waited_for_space: AtomicBool::new(false),
             backoff_until_ms: AtomicU64::new(0),
             is_cancelled: AtomicBool::new(false),
             end: AtomicI64::new(0),

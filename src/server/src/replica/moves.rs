@@ -10,7 +10,8 @@
 //! - The target directory's checkpoints know the log's start before the log is live there.
 //! - Locks in this order: `altering`, `ReplicaManager::logs`, a move's future log, the partition's owner.
 //! - After a transient failure, a move is retried once the others have had their turn. After a disk failure, its future
-//!   log is kept, and a new request or the next startup resumes it. Cancelling a move removes its future log.
+//!   log is kept, and a new request or the next startup resumes it. The copy of a compacted log then starts over.
+//!   Cancelling a move removes its future log.
 
 pub use super::move_state::FutureReplica;
 use super::move_state::{Future, Move};
@@ -148,6 +149,15 @@ impl ReplicaManager {
             return Ok(Step::Over);
         }
         if !dirs.space(this.target).admits_copy(CHUNK_BYTES.into()) {
+            if !this.has_waited_for_space.swap(true, Ordering::AcqRel) {
+                tracing::warn!(
+                    "The move of {} waits for disk space in {}. The replica is still served from its current log \
+                     directory, but is not compacted until the move ends. Free space on the target disk, or cancel the \
+                     move by assigning the replica to its current directory.",
+                    log_dir_name(&this.replica.topic, this.replica.index),
+                    dirs.path(this.target).display()
+                );
+            }
             return Ok(Step::Wait);
         }
         let view = this.replica.view();

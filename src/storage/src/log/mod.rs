@@ -38,7 +38,7 @@ mod deleted_prefix;
 mod deletion;
 pub mod epochs;
 pub mod error;
-mod files;
+pub(crate) mod files;
 mod flush;
 mod index;
 mod integrity;

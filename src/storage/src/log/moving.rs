@@ -9,6 +9,10 @@
 //! - The future log holds batches of the current one, with their offsets, in their order, and nothing else. The current
 //!   one may have lost some since, in a power cut or in a truncation to follow another leader. So [`FutureLog::align`]
 //!   truncates the future log before anything is copied.
+//! - The future log inherits the current one's compaction history, so it must not have records that compaction has
+//!   removed there. The caller pauses compaction during a move. The copy of a compacted log starts over whenever that
+//!   pause may have been broken: when the future log is reopened, or the current one takes another replica's batches in
+//!   place of its own.
 //! - When the future log becomes the live one, everything in it is synced.
 //! - One of the two logs is always complete. Both are live for a moment, during which the older one holds [`REPLACED`].
 //!   After a crash at that point, startup removes the older one (`log_dirs::settle_replaced`), whereas Kafka fails to
@@ -20,8 +24,8 @@
 //! storage takes the producer snapshot at its local start along.
 
 use super::error::{LogError, ReadError, StorageError};
-use super::files::LogFiles;
-use super::{EpochCache, Log, LogEffect, LogSnapshot};
+use super::files::{LogFiles, remove_if_exists};
+use super::{CompactionReport, EpochCache, Log, LogEffect, LogSnapshot};
 use crate::log::AppendError;
 use ottla_base::clock::Now;
 use ottla_base::storage::{File, OpenMode, Storage};
@@ -76,8 +80,30 @@ impl From<AppendError> for MoveError {
 #[derive(Debug)]
 pub struct FutureLog {
     log: Log,
-    /// Identifies the instance of the current log that was last copied from. A repair creates a new instance.
-    source: Option<Weak<LogFiles>>,
+    /// `None` until the first alignment, because nothing records what a reopened log was copied from.
+    source: Option<Source>,
+}
+
+/// The state of the current log when it was last copied from.
+#[derive(Debug)]
+struct Source {
+    /// Identifies the instance of the log. A repair creates a new one.
+    files: Weak<LogFiles>,
+    generation: u64,
+    compaction: CompactionReport,
+}
+
+impl Source {
+    fn of(current: &LogSnapshot) -> Option<Source> {
+        let files = Arc::downgrade(&current.segments.first()?.files);
+        Some(Source { files, generation: current.generation, compaction: current.compaction })
+    }
+
+    /// Whether the batches that `later` has kept are the same as before. A truncated follower may have fetched the same
+    /// offsets again, from a leader that has compacted them.
+    fn is_continued_by(&self, later: &Source) -> bool {
+        self.files.ptr_eq(&later.files) && (self.generation == later.generation || self.compaction == later.compaction)
+    }
 }
 
 impl FutureLog {
@@ -95,22 +121,40 @@ impl FutureLog {
         &mut self.log
     }
 
-    /// Truncates the future log where it diverges from the current log.
+    /// Truncates the future log where it diverges from the current log, or empties it if it may be stale.
     pub fn align(&mut self, current: &LogSnapshot, now: Now) -> Result<(), MoveError> {
-        let source = current.segments.first().map(|segment| Arc::downgrade(&segment.files));
-        let before = std::mem::replace(&mut self.source, source);
-        let was_compacted = self.log.config.compact || current.compaction.purged_end > 0;
-        if was_compacted && before.zip(self.source.as_ref()).is_some_and(|(a, b)| !a.ptr_eq(b)) {
-            // A repair has replaced the current log with another replica's, which may have dropped the tombstones of
-            // records that were already copied. Start the copy again.
-            self.log.truncate_fully_and_start_at(self.log.log_start_offset, None, now)?;
+        let source = Source::of(current);
+        let is_continued = self.source.as_ref().zip(source.as_ref()).is_some_and(|(a, b)| a.is_continued_by(b));
+        let CompactionReport { purged_end, cleaned_end, .. } = current.compaction;
+        // Removed tombstones are not the only danger. The cleaner does not apply a tombstone a second time, so one that
+        // is still there would expire without deleting the copied value.
+        let was_compacted = self.log.config.compact || purged_end > 0 || cleaned_end > 0;
+        if was_compacted && !is_continued && self.log.log_end_offset > self.log.log_start_offset {
+            self.start_over(now)?;
         }
+        self.source = source;
         let from = self.log.log_start_offset.max(current.log_start_offset);
         let ends = (self.log.log_end_offset, current.log_end_offset);
         let agreed = agreed_end(&self.log.epochs, &current.epochs, from, ends.0.min(ends.1));
         if agreed < ends.0 {
             self.log.truncate_to(agreed, now)?;
             self.log.sync_truncation()?;
+        }
+        Ok(())
+    }
+
+    fn start_over(&mut self, now: Now) -> Result<(), MoveError> {
+        tracing::info!(
+            "The copy in {} starts over, because compaction may have removed some of its records from the current log",
+            self.log.dir().display()
+        );
+        self.log.truncate_fully_and_start_at(self.log.log_start_offset, None, now)?;
+        // Nothing reads these files, and a delayed removal would miss them once the directory is renamed.
+        for effect in self.log.take_effects() {
+            let LogEffect::DeleteFiles { paths, .. } = effect else { continue };
+            for path in paths {
+                remove_if_exists(&*self.log.files.storage, &path).map_err(|error| StorageError::new(&path, error))?;
+            }
         }
         Ok(())
     }
@@ -135,6 +179,10 @@ impl FutureLog {
         if self.log.log_start_offset < current.log_start_offset && self.log.high_watermark >= current.log_start_offset {
             self.log.increment_log_start_offset(current.log_start_offset)?;
             self.log.delete_old_segments(now)?;
+        }
+        // No checkpoint lists a future log, and startup may promote it if the current log is lost.
+        if let Some(prefix) = current.deleted_prefix {
+            self.log.record_deleted_prefix(prefix);
         }
         Ok(copied)
     }
@@ -231,9 +279,6 @@ impl FutureLog {
             return Ok(false);
         }
         self.log.copy_history_of(current);
-        if let Some(prefix) = current.deleted_prefix() {
-            self.log.record_deleted_prefix(prefix);
-        }
         if let Some(in_sync) = current.integrity.in_sync() {
             self.log.note_in_sync(in_sync);
         }

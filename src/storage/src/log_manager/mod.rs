@@ -2,7 +2,8 @@
 //! deleted and closed.
 //!
 //! Reading order: [`checkpoints`] (a directory's offset checkpoints), this file, [`found`] (the logs found at startup,
-//! and how a log is opened), [`duplicates`], [`recreated`], [`strays`], [`failed`], [`truncation`], [`stop`].
+//! and how a log is opened), [`duplicates`], [`recreated`], `removed`, [`strays`], [`failed`], [`truncation`],
+//! [`stop`].
 //!
 //! Owner: one task, one call at a time. Synchronous. The logs themselves have other owners, which truncate and close
 //! many in parallel. A directory's error is returned with its index, and does not stop the others.
@@ -18,6 +19,8 @@ pub mod duplicates;
 pub mod failed;
 pub mod found;
 pub mod recreated;
+#[doc(hidden)]
+pub mod removed;
 pub mod stop;
 pub mod strays;
 pub mod truncation;

@@ -6,9 +6,12 @@
 use super::ReplicaManager;
 use ottla_base::ids::Uuid;
 use ottla_metadata::changes::LocalPartition;
+use ottla_metadata::image::MetadataImage;
+use ottla_metadata::removals::Removal;
 use ottla_storage::log::topic_id::read_topic_id;
 use ottla_storage::log::{LogError, StorageError};
 use ottla_storage::log_dirs::names::{DirKind, log_dir_name, suffixed_dir_name};
+use ottla_storage::log_manager::removed::RemovedLogs;
 use ottla_storage::log_manager::{ByDirectory, FailedLog, KnownLog, Strays, put_away, strays};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -40,6 +43,10 @@ impl ReplicaManager {
         for (topic_id, topic, index) in deletes {
             let Some((directory, result)) = self.rename_deleted(*topic_id, topic, *index, kind) else { continue };
             gone.entry(directory).or_default().insert((topic.to_string(), *index));
+            if result.is_ok() {
+                // A partial copy must not stay beside a stray, or it could be served in its place.
+                self.remove_found_futures(topic, *index);
+            }
             match result {
                 Ok((path, _)) if kind == DirKind::Stray => tracing::warn!(
                     "{topic}-{index} is missing in the metadata of the cluster, but no record says that it was \
@@ -79,9 +86,8 @@ impl ReplicaManager {
     ) -> Option<(usize, Result<(PathBuf, u64), LogError>)> {
         // The log cannot move to another directory after this.
         self.cancel_move(topic_id, index);
-        for future in self.moves.take_found(topic, index) {
-            let name = suffixed_dir_name(topic, index, kind, &mut self.rng.lock());
-            self.set_future_aside(&future.path, &name, (kind == DirKind::Delete).then_some(0));
+        if kind == DirKind::Delete {
+            self.remove_found_futures(topic, index);
         }
         let (replica, failed) = {
             let mut replicas = self.replicas.write();
@@ -138,11 +144,81 @@ impl ReplicaManager {
         }
     }
 
+    /// Deletes the logs that were found at startup, and that the replayed `removals` have taken from this broker. This
+    /// is called once, before the first `image` is applied.
+    #[doc(hidden)]
+    pub fn delete_removed(&self, removals: &[Removal], image: &MetadataImage) {
+        let removed = RemovedLogs::new(self.node_id, removals, image);
+        if removed.is_empty() {
+            return;
+        }
+        for (topic, index) in self.moves.found_names() {
+            for future in self.moves.take_found(&topic, index) {
+                if removed.contains(&*self.storage, &future.path, index) {
+                    let name = suffixed_dir_name(&topic, index, DirKind::Delete, &mut self.rng.lock());
+                    self.set_future_aside(&future.path, &name, Some(0));
+                } else {
+                    self.moves.leave(&topic, index, future);
+                }
+            }
+        }
+        let mut gone = ByDirectory::<BTreeSet<_>>::new();
+        let mut renamed = Vec::new();
+        let found = self.found.lock().clone();
+        for (name, known) in found {
+            let mut copies = self.duplicates.lock().get(&name).cloned().unwrap_or_else(|| vec![known]);
+            let count = copies.len();
+            copies.retain(|copy| {
+                let Some(path) = self.rename_if_removed(&removed, &name, copy.directory) else { return true };
+                gone.entry(copy.directory).or_default().insert(name.clone());
+                renamed.push(path);
+                false
+            });
+            if copies.len() == count {
+                continue;
+            }
+            match copies.last() {
+                Some(copy) => {
+                    self.found.lock().insert(name.clone(), KnownLog { was_missing: known.was_missing, ..*copy })
+                }
+                None => self.found.lock().remove(&name),
+            };
+            if copies.len() > 1 {
+                self.duplicates.lock().insert(name, copies);
+            } else {
+                self.duplicates.lock().remove(&name);
+            }
+        }
+        self.settle_gone(&gone);
+        let delay_ms = u64::try_from(self.config.topic_settings.file_delete_delay_ms).unwrap_or(0);
+        renamed.into_iter().for_each(|path| self.effects.remove_dir_later(path, delay_ms));
+    }
+
+    /// Renames a log that is not open to `*-delete` if it is among `removed`, and returns its new path.
+    fn rename_if_removed(&self, removed: &RemovedLogs, name: &(String, i32), directory: usize) -> Option<PathBuf> {
+        let path = self.directories.path(directory).join(log_dir_name(&name.0, name.1));
+        if !removed.contains(&*self.storage, &path, name.1) {
+            return None;
+        }
+        let renamed = self.put_away(&name.0, name.1, directory, DirKind::Delete);
+        match &renamed {
+            Ok(_) => tracing::info!("Deleting {}, because this replica was removed before startup", path.display()),
+            Err(error) => tracing::warn!(
+                "Cannot delete the log of a replica that was removed before startup: {error}. It is treated as a \
+                 stray, and keeps using disk space. Check the disk and its permissions."
+            ),
+        }
+        renamed.ok()
+    }
+
     /// Renames the logs that belong to no topic to `*-stray`, and keeps them (`LogManager`; KAFKA-16234). This is
     /// called once, after the first image has been applied.
     pub fn set_strays_aside(&self) {
         self.has_applied_first_image.store(true, Ordering::Relaxed);
         *self.strays.lock() = Strays::default();
+        let unclaimed: Vec<_> = self.found.lock().keys().cloned().collect();
+        // A future log only repeats records of its source, which is kept.
+        unclaimed.iter().for_each(|(topic, index)| self.remove_found_futures(topic, *index));
         self.set_unassigned_duplicates_aside();
         let mut gone = ByDirectory::<BTreeSet<_>>::new();
         let found = std::mem::take(&mut *self.found.lock());

@@ -210,8 +210,21 @@ impl ReplicaManager {
         }
     }
 
-    /// Renames the future logs of unassigned partitions to `*-stray`, like their current logs.
+    /// Removes the future logs of a partition whose moves have not resumed.
+    pub(super) fn remove_found_futures(&self, topic: &str, index: i32) {
+        for found in self.moves.take_found(topic, index) {
+            let name = suffixed_dir_name(topic, index, DirKind::Delete, &mut self.rng.lock());
+            self.set_future_aside(&found.path, &name, Some(0));
+        }
+    }
+
+    /// Renames the future logs of unassigned partitions to `*-stray`, if they are the last copies. A partial copy must
+    /// not become a stray beside its source, because it could later be restored in its place.
     pub(super) fn set_stray_futures_aside(&self, keep: impl Fn(&str, i32) -> bool) {
+        // An offline directory may have the source.
+        if self.directories.indexes().any(|directory| self.directories.is_offline(directory)) {
+            return;
+        }
         for (topic, index) in self.moves.found_names() {
             if keep(&topic, index) {
                 continue;

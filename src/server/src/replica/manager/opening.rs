@@ -207,15 +207,20 @@ impl ReplicaManager {
     /// Makes a future log the current one, if the controller has been told of it and the current log is missing
     /// (`LogManager.recoverAbandonedFutureLogs`). If the rename fails, the replica is marked as failed, so that no
     /// empty log is created in its place.
+    ///
+    /// The copy may have been interrupted long ago, so it must not lead before it is compared with the other replicas.
     fn adopt_future(&self, change: &LocalPartition) -> Result<Option<KnownLog>, ()> {
         let assigned = self.assigned_dir(change);
         let future = assigned.and_then(|dir| self.moves.take_found_in(&change.topic, change.index, dir));
         let Some(future) = future else { return Ok(None) };
-        let known = KnownLog { directory: future.directory, clean: future.clean, ..KnownLog::default() };
+        let was_missing = change.partition.replicas.len() > 1;
+        let known = KnownLog { directory: future.directory, clean: future.clean, was_missing, ..KnownLog::default() };
         let name = log_dir_name(&change.topic, change.index);
         tracing::info!("Attempting to recover abandoned future log for {name} at {}", future.path.display());
         let dir = self.directories.path(future.directory);
-        if let Err(error) = self.storage.rename(&future.path, &dir.join(&name)) {
+        let rename = || self.storage.rename(&future.path, &dir.join(&name)).map_err(|e| StorageError::new(dir, e));
+        let noted = self.note_recreated(was_missing.then(|| (change.topic.to_string(), change.index)));
+        if let Err(error) = noted.and_then(|()| rename()) {
             tracing::error!(
                 "Cannot rename {} to complete the move of {name}: {error}. The replica is offline, and its records are \
                  kept. Fix the cause, and restart the node.",

@@ -65,6 +65,7 @@ macro_rules! forward_to_disk {
 }
 
 mod compaction;
+mod outdated;
 mod scale;
 
 const DIRS: [&str; 2] = ["/a", "/b"];

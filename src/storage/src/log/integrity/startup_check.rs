@@ -5,7 +5,10 @@
 //! suspect, as does a remembered loss. The files decide: a suspect offset is lost if it lies in corrupt bytes, or in a
 //! gap between two segments.
 //!
-//! Invariant: a gap alone is not a loss, because compaction leaves gaps.
+//! Invariants
+//! - A gap alone is not a loss, because compaction leaves gaps.
+//! - In a compacted log, only a segment of the former size ends a remembered loss. Any other one is from before a
+//!   compaction, or from another replica, and may hold deleted keys and aborted records.
 
 use super::gaps::{GapAfter, StoredGaps};
 use super::lost_offsets::LostOffsets;
@@ -40,6 +43,10 @@ pub(in crate::log) struct Suspicion<'a> {
     /// The offsets of segments in [`Listing::wanted`] that exist again. They are checked, but a gap within them is not
     /// a loss.
     returned: Vec<Range<i64>>,
+    /// The remembered losses that no other segment may fill.
+    unfilled: LostOffsets,
+    /// Whether this opening completes a compaction or a repair, whose segments the manifest does not list yet.
+    is_swapping: bool,
     pub offsets: LostOffsets,
     /// The losses that the manifest lists, and the gaps between segments that recovery has kept.
     pub absent: LostOffsets,
@@ -57,6 +64,8 @@ impl<'a> Suspicion<'a> {
             gaps: StoredGaps::default(),
             is_inherited: false,
             returned: Vec::new(),
+            unfilled: LostOffsets::default(),
+            is_swapping: false,
             offsets: LostOffsets::default(),
             absent: LostOffsets::default(),
             orphans: Vec::new(),
@@ -69,6 +78,7 @@ impl<'a> Suspicion<'a> {
 
     /// Reads the manifest and takes it out of `entries`, so that it is not removed as a leftover.
     pub fn read_manifest(&mut self, entries: &mut Vec<DirEntry>) -> Result<(), LogError> {
+        self.is_swapping = entries.iter().any(|entry| entry.name.ends_with(SWAP_SUFFIX));
         if entries.extract_if(.., |entry| entry.name == MANIFEST).count() > 0 {
             let bytes = match self.context.files.storage.read(&self.context.files.path(MANIFEST)) {
                 Err(error) if Failure::of(&error) == Failure::File => b"unreadable\n".to_vec(),
@@ -115,6 +125,14 @@ impl<'a> Suspicion<'a> {
         let Listing { segments: listed, mut wanted, lost, deleted, in_sync, .. } = std::mem::take(&mut self.listing);
         self.manifest.in_sync = in_sync;
         self.manifest.deleted = deleted;
+        if self.context.config.compact && !self.is_swapping {
+            let is_back = |base: i64| wanted.iter().any(|it| it.base_offset == base && size_at(base) == Some(it.size));
+            for ListedSegment { offsets, .. } in wanted.iter().filter(|it| !is_back(it.base_offset)) {
+                for lost in &lost {
+                    self.unfilled.add(lost.start.max(offsets.start)..lost.end.min(offsets.end));
+                }
+            }
+        }
         for lost in lost {
             self.absent.add(lost.clone());
             self.add(lost);
@@ -220,9 +238,11 @@ impl<'a> Suspicion<'a> {
     /// Checks the suspect offsets, and returns those that are missing between segments. Corruption within a segment is
     /// recorded in that segment.
     pub fn find_gaps(&mut self, log: &LogSnapshot) -> Result<LostOffsets, LogError> {
-        self.offsets.remove(i64::MIN..self.context.params.log_start_offset);
-        self.offsets.remove(log.log_end_offset..i64::MAX);
-        let mut gaps = LostOffsets::default();
+        let mut gaps = std::mem::take(&mut self.unfilled);
+        for offsets in [&mut self.offsets, &mut gaps] {
+            offsets.remove(i64::MIN..self.context.params.log_start_offset);
+            offsets.remove(log.log_end_offset..i64::MAX);
+        }
         for suspect in self.offsets.ranges() {
             check_suspect(log, suspect, &mut gaps).map_err(log_error_of_read)?;
         }

@@ -213,6 +213,38 @@ fn startup_detects_a_missing_or_short_segment_and_remembers_it_until_it_is_resto
 }
 
 #[test]
+fn a_segment_from_before_a_compaction_does_not_end_a_loss() {
+    let mut world = World::new(compacted());
+    for key in ["overwritten", "kept"] {
+        world.put(key);
+    }
+    world.roll();
+    let outdated = world.disk.read(&path(0, ".log")).unwrap();
+    world.put("overwritten");
+    world.roll();
+    // The segments are too large to be merged.
+    world.log.set_config(LogConfig { segment_bytes: 200, ..compacted() });
+    assert!(world.compact());
+    let current = world.disk.read(&path(0, ".log")).unwrap();
+    world.put("last");
+    let mut world = world.restart(true, |disk| remove(disk, 0, ALL_FILES));
+    let lost = world.log.lost().clone();
+    assert!(lost.overlaps(0..1));
+
+    assert!(outdated.len() > current.len());
+    let mut world = world.restart(true, |disk| disk.write_atomically(&path(0, ".log"), &outdated).unwrap());
+    for _ in 0..2 {
+        assert_eq!(world.log.lost(), &lost);
+        world = world.restart(true, |_| {});
+    }
+    let world = world.restart(true, |disk| {
+        remove(disk, 0, ALL_FILES);
+        disk.write_atomically(&path(0, ".log"), &current).unwrap();
+    });
+    assert!(world.log.lost().is_empty(), "{}", world.log.lost());
+}
+
+#[test]
 fn a_sole_replica_accepts_the_loss_of_only_its_oldest_and_renamed_segments() {
     let mut world = World::filled(plain()).restart(true, |disk| {
         [0, 30].into_iter().for_each(|base| remove(disk, base, &[".log"]));

@@ -17,6 +17,7 @@ use ottla_seed_runner::{Seeds, catch, fault_points, size};
 use std::path::Path;
 
 const DIRS: [&str; 2] = ["/a", "/b"];
+const FUTURE: &str = "/b/t-0.1-future";
 
 fn config() -> LogConfig {
     LogConfig { segment_bytes: 2048, index_interval_bytes: 100, retention_ms: -1, ..LogConfig::default() }
@@ -253,7 +254,12 @@ fn a_power_cut_at_any_point_of_a_move_loses_nothing_flushed() {
 /// Creates an empty log and its future log in two directories.
 fn pair() -> (World, Log, FutureLog) {
     let world = World::new(1);
-    let place = |path: &str| LogToOpen {
+    let (current, future) = (open_at(&world, "/a/t-0"), open_at(&world, FUTURE));
+    (world, current, FutureLog::new(future))
+}
+
+fn open_at(world: &World, path: &str) -> Log {
+    let place = LogToOpen {
         path: path.into(),
         name: crate::log_dirs::names::parse_dir_name("t-0").unwrap(),
         recovery_point: 0,
@@ -261,8 +267,7 @@ fn pair() -> (World, Log, FutureLog) {
         high_watermark: None,
         cleaned_offset: None,
     };
-    let (current, future) = (world.open(&place("/a/t-0")).unwrap(), world.open(&place("/b/t-0.1-future")).unwrap());
-    (world, current, FutureLog::new(future))
+    world.open(&place).unwrap()
 }
 
 fn append_up_to(log: &mut Log, end: i64, epoch: i32) {
@@ -408,4 +413,85 @@ fn an_exchange_that_fails_at_any_point_leaves_one_usable_log() {
         }
         assert!(refused > 3 && went_on > 2, "{refused} {went_on}");
     }
+}
+
+fn compacted() -> LogConfig {
+    LogConfig { compact: true, delete: false, delete_retention_ms: 0, ..config() }
+}
+
+fn put(log: &mut Log, key: &str, value: Option<&[u8]>) {
+    let batch = BatchBuilder::new(0).append_kv(now(1).wall_ms, Some(key.as_bytes()), value).build().unwrap();
+    log.append_as_leader(&[AppendBatch::new(&batch).unwrap()], AppendOrigin::Client, 1, now(1)).unwrap();
+    log.set_high_watermark(log.log_end_offset());
+}
+
+fn copy_all(future: &mut FutureLog, current: &mut Log) {
+    while future.copy(&current.snapshot(), now(1)).unwrap() > 0 {}
+}
+
+#[test]
+fn a_reopened_future_log_keeps_nothing_that_compaction_has_removed() {
+    // The first cleaning removes the value, and the second one the tombstone.
+    for (cleanings, config) in [(1, compacted()), (2, compacted()), (1, config()), (2, config())] {
+        let (world, mut current, mut future) = pair();
+        current.set_config(compacted());
+        put(&mut current, "deleted", Some(b"secret"));
+        copy_all(&mut future, &mut current);
+        drop(future);
+        put(&mut current, "deleted", None);
+        put(&mut current, "kept", Some(b"value"));
+        current.roll(None, now(1)).unwrap();
+        assert!((0..cleanings).all(|_| super::loss::compact(&mut current)));
+        current.set_config(config.clone());
+        let wanted = content(&mut current).unwrap();
+        assert!(wanted[0].0 > 0, "compaction has removed the value");
+
+        let mut future = FutureLog::new(open_at(&world, FUTURE));
+        future.log_mut().set_config(config);
+        future.align(&current.snapshot(), now(2)).unwrap();
+        let files = world.disk.read_dir(Path::new(FUTURE)).unwrap();
+        assert!(!files.iter().any(|file| file.name.ends_with(".log.deleted")), "{files:?}");
+        assert!(future.take_over(&mut current, 0, ("t-0", "t-0.2-delete"), now(2)).unwrap());
+        assert_eq!(content(&mut current).unwrap(), wanted, "{cleanings} cleanings");
+    }
+}
+
+#[test]
+fn a_reopened_future_log_that_was_never_compacted_keeps_its_records() {
+    let (world, mut current, mut future) = pair();
+    append_up_to(&mut current, 50, 1);
+    copy_all(&mut future, &mut current);
+    drop((current, future));
+    let mut future = FutureLog::new(open_at(&world, FUTURE));
+    future.align(&open_at(&world, "/a/t-0").snapshot(), now(2)).unwrap();
+    assert_eq!(future.log().log_end_offset(), 50);
+}
+
+#[test]
+fn a_truncation_restarts_a_compacted_move_only_if_compacted_batches_were_fetched() {
+    for (purged_end, kept_end) in [(0, 10), (15, 0)] {
+        let (_world, mut current, mut future) = pair();
+        current.set_config(compacted());
+        future.log_mut().set_config(compacted());
+        append_up_to(&mut current, 10, 1);
+        copy_all(&mut future, &mut current);
+        current.truncate_to(5, now(1)).unwrap();
+        append_up_to(&mut current, 20, 1);
+        current.note_purged(purged_end);
+        future.align(&current.snapshot(), now(1)).unwrap();
+        assert_eq!(future.log().log_end_offset(), kept_end);
+    }
+}
+
+#[test]
+fn a_future_log_remembers_deleted_records_before_it_takes_over() {
+    let (world, mut current, mut future) = pair();
+    append_up_to(&mut current, 5, 1);
+    current.set_high_watermark(5);
+    current.delete_prefix(DeletedPrefix { end_offset: 1, leader_epoch: 1 }).unwrap();
+    copy_all(&mut future, &mut current);
+    current.delete_prefix(DeletedPrefix { end_offset: 3, leader_epoch: 1 }).unwrap();
+    copy_all(&mut future, &mut current);
+    drop(future);
+    assert_eq!(open_at(&world, FUTURE).log_start_offset(), 3);
 }

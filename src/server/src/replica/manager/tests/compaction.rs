@@ -155,3 +155,26 @@ fn a_view_of_a_failed_replica_does_not_read_a_new_topic_with_the_same_name() {
     add_segment(&node.lead(8, 0).unwrap(), [1], b"new");
     assert!(matches!(replica.read_log(&stale.log, first_batch), Err(ReadError::Storage(_))));
 }
+
+#[test]
+fn a_move_that_waits_for_disk_space_reports_it_and_ends_when_there_is_some() {
+    let volume = Volume::new();
+    let first = start_on(volume.clone(), &[COMPACT], None);
+    add_live_segments(&first.lead(7, 0).unwrap(), 1);
+    first.manager.shut_down(1);
+    drop(first);
+    volume.create_dir_all(Path::new("/b/t-0.1-future")).unwrap();
+    volume.leave_free(4);
+    let node = start_on(volume.clone(), &[COMPACT], None);
+    let replica = node.lead(7, 1).unwrap();
+    let this = Arc::clone(&node.manager.moves.moves.lock()[&(id_of(7), 0)]);
+    node.runtime.spawn(crate::replica::moves::run(Arc::clone(&node.manager)));
+    let wait_for = |what: &str, is_done: &dyn Fn() -> bool| {
+        let pause = || std::thread::sleep(std::time::Duration::from_millis(10));
+        assert!((0..6_000).inspect(|_| pause()).any(|_| is_done()), "timed out waiting for {what}");
+    };
+    wait_for("the report", &|| this.has_waited_for_space.load(Ordering::Acquire));
+    assert_eq!(node.manager.path_of(&replica), Path::new("/a/t-0"));
+    volume.leave_free(1_000);
+    wait_for("the move", &|| node.manager.path_of(&replica) == Path::new("/b/t-0"));
+}
