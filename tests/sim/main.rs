@@ -5,7 +5,7 @@
 //! [`model`] (the expected contents of a partition), [`producers`], [`groups`], [`metadata`] (clients), [`admin`]
 //! (administrators and the other replica), [`checks`] (invariants), [`bugs`] (planted bugs), [`script`] (crashes at
 //! every write), [`compaction`] (a separate simulation of one compacted log), [`volumes`] (another, of a node that
-//! loses a volume).
+//! loses a volume), [`moves`] (a third, of a log that moves between directories).
 //!
 //! There are no threads, real clocks or unseeded randomness, so a seed always gives the same trace. The guarantees are
 //! in docs/run/guarantees.md: a killed process loses nothing that was acknowledged, a power cut nothing that was flushed,
@@ -22,6 +22,7 @@ mod disk;
 mod groups;
 mod metadata;
 mod model;
+mod moves;
 mod node;
 mod producers;
 mod script;
