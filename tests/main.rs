@@ -27,6 +27,7 @@ mod group_metrics;
 mod groups;
 mod hostile;
 mod inspection;
+mod isolated_coordinator;
 mod joining;
 mod large_groups;
 mod layers;

@@ -2,14 +2,16 @@
 //!
 //! [`partition`] is one replica as leader or follower. [`fetch_session`] remembers what a consumer or follower fetches,
 //! and [`share_partition`] what a share group holds. [`broker_lifecycle`] registers the broker and sends its
-//! heartbeats. [`progress`] decides when a leader must give up leadership, and [`presence`] tracks the last fetch time
-//! of idle followers.
+//! heartbeats, and `lease` says how long they keep it from being replaced. [`progress`] decides when a leader must give
+//! up leadership, and [`presence`] tracks the last fetch time of idle followers.
 //!
 //! The crate is pure and synchronous: its methods take an input and `Now`, and return effects.
 
 pub mod broker_lifecycle;
 mod compat;
 pub mod fetch_session;
+#[doc(hidden)]
+pub mod lease;
 pub mod partition;
 pub mod presence;
 pub mod progress;

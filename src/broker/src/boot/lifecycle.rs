@@ -16,6 +16,7 @@ use ottla_controller::wire::Decided;
 use ottla_metadata::requests::{Request, Response};
 use ottla_net::task::boxed;
 use ottla_replication::broker_lifecycle::{Directories, End, Limits, Phase, Question, Step};
+use ottla_replication::lease::{Heartbeat, Lease};
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -128,10 +129,19 @@ async fn register(node: &Arc<Node>, registration: &Registration) -> Result<(), S
 struct Asked {
     number: u64,
     is_heartbeat: bool,
+    sent_ms: u64,
     answer: Pin<Box<dyn Future<Output = Decided> + Send>>,
 }
 
-fn ask(node: &Arc<Node>, registration: &Registration, number: u64, question: Question, within_ms: u64) -> Asked {
+fn ask(
+    node: &Arc<Node>,
+    registration: &Registration,
+    lease: &Lease,
+    number: u64,
+    question: Question,
+    within_ms: u64,
+) -> Asked {
+    let now = node.clock.now();
     let is_heartbeat = matches!(question, Question::Heartbeat(_));
     let request = match question {
         Question::Register => registration.of_broker(node),
@@ -142,15 +152,19 @@ fn ask(node: &Arc<Node>, registration: &Registration, number: u64, question: Que
     };
     let node = Arc::clone(node);
     let timeout_ms = i32::try_from(within_ms).unwrap_or(i32::MAX);
-    // The decision's offset matters only for the request that unfences a starting broker.
-    let needs_offset = node.lifecycle.with(|lifecycle| lifecycle.phase()) == Phase::Recovery;
+    // The decision's offset matters only for a request that may unfence the broker.
+    let needs_offset = match node.lifecycle.with(|lifecycle| lifecycle.phase()) {
+        Phase::Recovery => true,
+        Phase::Running => lease.left_ms(now) == 0,
+        _ => false,
+    };
     let answer = async move {
         match needs_offset {
             true => node.controller.decide(request, timeout_ms).await,
             false => (node.controller.request(request, timeout_ms).await, -1),
         }
     };
-    Asked { number, is_heartbeat, answer: Box::pin(answer) }
+    Asked { number, is_heartbeat, sent_ms: now.mono_ms, answer: Box::pin(answer) }
 }
 
 async fn answer_to(asked: &mut Option<Asked>) -> Decided {
@@ -169,7 +183,9 @@ async fn run(node: Arc<Node>, registration: Registration) {
     let mut asked: Option<Asked> = None;
     let mut phase = Phase::Starting;
     let mut last_error = None;
+    let mut lease = Lease::new(limits(&node.config));
     loop {
+        publish_lease(&node, &mut lease);
         let (before, step) = node.lifecycle.with(|lifecycle| {
             let before = std::mem::replace(&mut phase, lifecycle.phase());
             node.progress.set_cut_off(lifecycle.is_cut_off(node.clock.now()));
@@ -180,7 +196,7 @@ async fn run(node: Arc<Node>, registration: Registration) {
         }
         let wait_ms = match step {
             Step::Ask { number, question, within_ms } => {
-                asked = Some(ask(&node, &registration, number, question, within_ms));
+                asked = Some(ask(&node, &registration, &lease, number, question, within_ms));
                 continue;
             }
             Step::Wait { ms } => ms,
@@ -189,6 +205,10 @@ async fn run(node: Arc<Node>, registration: Registration) {
         tokio::select! {
             decided = answer_to(&mut asked) => {
                 if let Some(asked) = asked.take() {
+                    if let (Ok(Response::BrokerHeartbeat(reply)), offset) = &decided {
+                        let (sent_ms, is_fenced) = (asked.sent_ms, reply.is_fenced);
+                        lease.on_heartbeat(Heartbeat { sent_ms, is_fenced, offset: *offset }, node.clock.now());
+                    }
                     take_answer(&node, &asked, decided, &mut last_error);
                 }
             }
@@ -222,6 +242,19 @@ async fn run(node: Arc<Node>, registration: Registration) {
             () = time::sleep(Duration::from_millis(wait_ms)) => {}
         }
     }
+}
+
+/// Updates the lease, and shows its end to the coordinators. They compare it with the clock themselves, so it also ends
+/// while this task is paused.
+fn publish_lease(node: &Node, lease: &mut Lease) {
+    lease.on_applied(node.metadata.applied());
+    let directories = node.replicas.directories();
+    if directories.metadata_waits() || directories.any_hung() {
+        lease.end();
+    }
+    // A pause between the two readings of the clock can only shorten the lease.
+    let start = time::Instant::now();
+    node.metadata.set_lease_end(start + Duration::from_millis(lease.left_ms(node.clock.now())));
 }
 
 fn take_answer(node: &Node, asked: &Asked, (result, offset): Decided, last_error: &mut Option<ApiError>) {

@@ -1,8 +1,8 @@
 //! The published metadata image.
 
 use super::deleted_topics::DeletedTopics;
-use crate::time;
-use arc_swap::{ArcSwap, Guard};
+use crate::time::{self, Instant};
+use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use ottla_metadata::changes::Changes;
 use ottla_metadata::image::MetadataImage;
 use ottla_metadata::registration::Endpoint;
@@ -21,6 +21,8 @@ pub struct MetadataCache {
     permissions_offset: AtomicI64,
     pub deleted_topics: DeletedTopics,
     watcher: OnceLock<Watcher>,
+    /// The number and the end of the broker's last lease.
+    lease: ArcSwapOption<(u64, Instant)>,
 }
 
 // Released programs may rely on this trait, which the `watcher` field would remove. A panic ends the node anyway.
@@ -46,6 +48,7 @@ impl MetadataCache {
             permissions_offset: AtomicI64::new(-1),
             deleted_topics: DeletedTopics::default(),
             watcher: OnceLock::new(),
+            lease: ArcSwapOption::empty(),
         })
     }
 
@@ -63,6 +66,19 @@ impl MetadataCache {
     /// from the next one, so responses that name a new leader use it.
     pub fn latest(&self) -> Guard<Arc<MetadataImage>> {
         self.latest.load()
+    }
+
+    /// Returns the number of the broker's [lease](ottla_replication::lease), or `None` if the image may name this
+    /// broker as the leader of partitions that it has lost. The number changes after any time without a lease.
+    pub(crate) fn lease(&self) -> Option<u64> {
+        self.lease.load().as_deref().filter(|(_, end)| Instant::now() < *end).map(|(number, _)| *number)
+    }
+
+    /// Sets the end of the lease. Only the task that sends heartbeats calls this.
+    #[doc(hidden)]
+    pub fn set_lease_end(&self, end: Instant) {
+        let number = self.lease().unwrap_or_else(|| self.lease.load().as_deref().map_or(0, |(last, _)| last + 1));
+        self.lease.store(Some(Arc::new((number, end))));
     }
 
     /// Whether `broker` still has `endpoint`. If not, a connection to that endpoint may have reached another broker.

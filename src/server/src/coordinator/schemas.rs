@@ -131,7 +131,7 @@ impl Schemas {
     }
 
     /// Runs a request on the leader. The outer error means that it was not started, and the inner error that writing
-    /// its records failed.
+    /// its records failed, or that this node may have been replaced meanwhile.
     pub async fn decide(
         self: &Arc<Self>,
         replica: &Arc<Replica>,
@@ -146,6 +146,6 @@ impl Schemas {
             }
             self.loaded(replica.index).await?;
         }
-        self.submit(Some(replica.index), request).await.answer().await
+        Ok(self.submit(Some(replica.index), request).await.outcome().await?.and_then(|written| written))
     }
 }

@@ -8,7 +8,10 @@
 //! - A shard exists while this node leads its partition; records are appended first, then replayed.
 //! - Nobody holds a shard's lock for more than small work, and a shard does its jobs in the order in which they came.
 //! - Every request that was handed to a shard gets a response, at the latest when the shard is unloaded.
+//! - No response of a shard is returned if another broker may have replaced this one. All of them pass through
+//!   [`Submitted`], which asks `leadership`.
 
+mod leadership;
 mod loading;
 
 use crate::controller::MetadataCache;
@@ -17,6 +20,7 @@ use crate::limits::waits::Waits;
 use crate::replica::Replica;
 use crate::replica::blocking::DiskMutex;
 use crate::time;
+use leadership::Leadership;
 use ottla_base::clock::{Clock, Now};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, coordinator_partition};
@@ -257,12 +261,23 @@ impl<S: StateMachine> ShardState<S> {
 
 /// The pending response to a request that a shard has accepted, or the error if no shard accepted it.
 #[derive(Debug)]
-pub struct Submitted<R>(pub(super) Result<oneshot::Receiver<R>, KafkaError>);
+pub struct Submitted<R>(Result<(oneshot::Receiver<R>, Leadership), KafkaError>);
 
 impl<R> Submitted<R> {
+    pub(super) fn rejected(error: KafkaError) -> Submitted<R> {
+        Submitted(Err(error))
+    }
+
     pub async fn answer(self) -> Result<R, KafkaError> {
+        self.outcome().await?
+    }
+
+    /// The outer error means that the request was not carried out. After the inner one, it may have been.
+    pub(super) async fn outcome(self) -> Result<Result<R, KafkaError>, KafkaError> {
+        let (receiver, leadership) = self.0?;
         // The sender is dropped only with the shard.
-        self.0?.await.map_err(|_| KafkaError::NotCoordinator)
+        let response = receiver.await.map_err(|_| KafkaError::NotCoordinator)?;
+        Ok(leadership.confirm().await.map(|()| response))
     }
 }
 
@@ -300,12 +315,23 @@ impl<K: Kind> Shards<K> {
         Some(image.topic(K::TOPIC)?.partition(self.partition_for(key)?)?.leader).filter(|leader| *leader >= 0)
     }
 
+    /// Returns the broker to which a client is sent for `key`. That is not this one if it may have been replaced.
+    /// If it `redirects` its clients, it names only a broker that cannot have been replaced.
+    pub(crate) async fn find(&self, key: &str, image: &MetadataImage, redirects: bool) -> Option<i32> {
+        let index = self.partition_for(key)?;
+        let may_be_stale = match self.handle(index) {
+            Ok(handle) => self.confirmed(&handle).await.is_err(),
+            Err(_) => redirects && image.topic(K::TOPIC)?.partition(index)?.replicas.len() > 1,
+        };
+        self.leader_for(key, image).filter(|_| !may_be_stale)
+    }
+
     /// Hands a request to the shard of a partition. Waits for the shard to load, but not for the response.
     pub(super) async fn submit(&self, index: Option<i32>, request: Request<K>) -> Submitted<Response<K>> {
-        Submitted(self.active(index).await.and_then(|handle| {
+        Submitted(self.serving(index).await.and_then(|(handle, leadership)| {
             let (sender, receiver) = oneshot::channel();
             self.enter(&handle, &mut *handle.lock_with_room()?, Job::Request(request, Some(sender)));
-            Ok(receiver)
+            Ok((receiver, leadership))
         }))
     }
 
@@ -355,11 +381,12 @@ impl<K: Kind> Shards<K> {
         steps: fn(&K::Machine, &Q) -> usize,
         read: fn(&K::Machine, &Q) -> R,
     ) -> Result<R, KafkaError> {
-        let handle = self.active(self.partition_for(key)).await?;
-        self.begin_to_read(&handle, query, steps, read).answer().await
+        let (handle, leadership) = self.serving(self.partition_for(key)).await?;
+        self.begin_to_read(&handle, leadership, query, steps, read).answer().await
     }
 
-    /// Runs a pure read at all shards, in the order of their partitions.
+    /// Runs a pure read at all shards, in the order of their partitions. If one may have been replaced, the error is
+    /// COORDINATOR_LOAD_IN_PROGRESS, the only one that Java retries for both ListGroups and ListTransactions.
     pub(super) async fn read_all<Q: Clone + Send + 'static, R: Send + 'static>(
         &self,
         query: Q,
@@ -381,11 +408,12 @@ impl<K: Kind> Shards<K> {
                 since_pause += steps;
                 steps
             };
-            let begun = self.begin_to_read(&handle, query.clone(), counted, read);
-            match begun.answer().await {
+            let leadership = self.confirmed(&handle).await.map_err(|_| KafkaError::CoordinatorLoadInProgress)?;
+            let begun = self.begin_to_read(&handle, leadership, query.clone(), counted, read);
+            match begun.outcome().await {
                 // The shard has moved meanwhile.
                 Err(KafkaError::NotCoordinator) => {}
-                answer => all.push(answer?),
+                outcome => all.push(outcome?.map_err(|_| KafkaError::CoordinatorLoadInProgress)?),
             }
         }
         Ok(all)
@@ -394,6 +422,7 @@ impl<K: Kind> Shards<K> {
     fn begin_to_read<Q: Send + 'static, R: Send + 'static>(
         &self,
         handle: &Arc<ShardHandle<K::Machine>>,
+        leadership: Leadership,
         query: Q,
         steps: impl FnOnce(&K::Machine, &Q) -> usize,
         read: fn(&K::Machine, &Q) -> R,
@@ -410,7 +439,7 @@ impl<K: Kind> Shards<K> {
                     self.defer(handle, &mut place, job);
                 }
             }
-            receiver
+            (receiver, leadership)
         }))
     }
 
@@ -433,6 +462,21 @@ impl<K: Kind> Shards<K> {
 
     fn active_handles(&self) -> Vec<Arc<ShardHandle<K::Machine>>> {
         self.shards.read().values().filter_map(|slot| slot.handle().ok()).collect()
+    }
+
+    /// Does [`Shards::active`], and fails with NOT_COORDINATOR if another broker may have replaced this one.
+    async fn serving(&self, index: Option<i32>) -> Result<(Arc<ShardHandle<K::Machine>>, Leadership), KafkaError> {
+        let handle = self.active(index).await?;
+        let leadership = self.confirmed(&handle).await?;
+        Ok((handle, leadership))
+    }
+
+    async fn confirmed(&self, handle: &ShardHandle<K::Machine>) -> Result<Leadership, KafkaError> {
+        let leadership = |handle: &ShardHandle<K::Machine>| Leadership::of(&self.host.metadata, &handle.replica);
+        let own = leadership(handle);
+        // Otherwise a request for many keys would wait for the same silent follower at one shard after the other.
+        let ask_all = |_: &KafkaError| self.active_handles().iter().for_each(|it| leadership(it).ask_followers());
+        own.confirm().await.inspect_err(ask_all).map(|()| own)
     }
 
     /// Returns a partition's shard, waiting for it to load. Fails with NOT_COORDINATOR if another node leads or the

@@ -189,7 +189,7 @@ impl Transactions {
         waits_for_markers: bool,
     ) -> Submitted<TransactionResponse> {
         if id.is_empty() {
-            return Submitted(Err(KafkaError::InvalidRequest));
+            return Submitted::rejected(KafkaError::InvalidRequest);
         }
         let request = if waits_for_markers { TransactionRequest::Operation } else { TransactionRequest::Impatient };
         self.shards.submit(self.shards.partition_for(id), request(id.into(), operation)).await

@@ -9,7 +9,7 @@
 //! (whose fetches skip a replica), [`validation`] (what producers send), [`space`] (free disk space), `flush_timer`
 //! (`flush.ms`), [`watched`] (calls to disks that do not return), [`blocking`] (workers that wait for them), [`scrub`]
 //! (checks of logs), [`recovery`] (how many logs are not open yet), `work_queue` (the threads that open them),
-//! `fetch_budget` (the memory of the fetchers).
+//! `fetch_budget` (the memory of the fetchers), `confirmations` (followers confirm that a replica still leads).
 //!
 //! The modules are layered without cycles: the tasks depend on the manager, which depends on the state that they share.
 //!
@@ -20,6 +20,7 @@ pub mod blocking;
 pub mod changes;
 pub mod cleaner;
 pub(crate) mod cleaner_state;
+pub(crate) mod confirmations;
 pub mod directories;
 pub mod effects;
 mod fetch_budget;

@@ -4,6 +4,7 @@
 //! view and the settings can be read without waiting for the owner. Fetches are notified of a new view through its
 //! `watchers`, without the inbox.
 
+use super::confirmations::Confirmations;
 use super::effects::EffectRunner;
 use super::flush_timer::FlushTimer;
 use super::idle_followers::{FetchOrigin, IdleFollowers};
@@ -409,6 +410,7 @@ pub struct Replica {
     /// The log end offset at the last [`Replica::check_active_file`].
     checked_end_offset: AtomicI64,
     idle_followers: IdleFollowers,
+    pub(crate) confirmations: Confirmations,
     /// [`Partition::has_unnoted_isr`], readable without the lock.
     has_unnoted_isr: AtomicBool,
 }
@@ -462,6 +464,7 @@ impl Replica {
             leader_high_watermark: AtomicI64::new(0),
             checked_end_offset: AtomicI64::new(0),
             idle_followers: IdleFollowers::default(),
+            confirmations: Confirmations::default(),
             has_unnoted_isr: AtomicBool::new(false),
         }
     }
@@ -517,6 +520,11 @@ impl Replica {
     pub fn followed_ms(&self) -> Option<u64> {
         let passed_ms = self.idle_followers.last_fetch_ms().unwrap_or(0);
         Some(self.published.followed_ms.load(Ordering::Relaxed).max(passed_ms)).filter(|at_ms| *at_ms != u64::MAX)
+    }
+
+    /// Ends the wait of the followers' fetches, so that they send the next ones now.
+    pub(crate) fn respond_to_followers(&self) {
+        self.published.watchers.wake_followers();
     }
 
     /// Returns the id of the replica's log directory.

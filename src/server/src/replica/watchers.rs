@@ -48,6 +48,15 @@ impl Watchers {
         all.shrink_to_fit();
     }
 
+    /// Makes the followers' fetches read the replica and respond, as a change of its role would.
+    pub(super) fn wake_followers(&self) {
+        for watcher in self.0.lock().iter().filter(|watcher| watcher.bound == ReadBound::LogEndOffset) {
+            if let Some(watch) = watcher.watch.upgrade() {
+                watch.mark(watcher.slot, Change::Role);
+            }
+        }
+    }
+
     /// Tells all fetchers that `view` has replaced `before`.
     pub fn mark(&self, before: &PartitionView, view: &PartitionView) {
         let is_same_role = view.leader_epoch == before.leader_epoch && view.is_leader == before.is_leader;

@@ -5,6 +5,7 @@
 //!   waits for it (Kafka returns COORDINATOR_NOT_AVAILABLE and lets the client retry, which takes longer).
 //! - Transactional ids: the same with `__transaction_state`, once all brokers have transactions.
 //! - Share partitions (`group:topic id:partition`): the same with `__share_group_state`.
+//! - COORDINATOR_NOT_AVAILABLE if this node may have missed the election of another coordinator.
 //! - Under `--strict`, the request that creates one of these topics gets Kafka's error.
 //! Versions
 //! - 1: key type, error text. 4: several keys. 6: share coordinators.
@@ -123,10 +124,11 @@ async fn find(
         return (KafkaError::CoordinatorNotAvailable, NOWHERE);
     }
     let image = view.image();
+    let redirects = node.sends_clients_on();
     let leader = match share_key {
-        Some(key) => node.share_coordinators.leader_for(&key.to_string(), image),
-        None if key_type == GROUP => node.groups.leader_for(key, image),
-        None => node.transactions.shards.leader_for(key, image),
+        Some(key) => node.share_coordinators.find(&key.to_string(), image, redirects).await,
+        None if key_type == GROUP => node.groups.find(key, image, redirects).await,
+        None => node.transactions.shards.find(key, image, redirects).await,
     };
     let found = leader.and_then(|leader| {
         let endpoint = image.alive_broker_endpoint(leader, &context.connection.listener)?;

@@ -1,7 +1,8 @@
 //! ListGroups (key 16), versions 0–5.
 //!
 //! Behaviour
-//! - Groups whose coordinator is this node. While one of its partitions loads: COORDINATOR_LOAD_IN_PROGRESS.
+//! - Groups whose coordinator is this node. While one of its partitions loads, or may have another leader:
+//!   COORDINATOR_LOAD_IN_PROGRESS.
 //! Versions
 //! - 4: filter by state; state in the response. 5: filter by type; type in the response.
 

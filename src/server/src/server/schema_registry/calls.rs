@@ -3,6 +3,7 @@
 //! Invariants
 //! - Reads also go to the leader, so every node sees a change that one node has acknowledged. While no leader responds,
 //!   a node serves the committed ids from its own replica, because those never change.
+//! - A leader that may have been replaced counts as no leader. Its shard decides that, as for every coordinator.
 //! - A deletion is sent again only if it is certain that it was not carried out.
 //! - Nothing is written while another registry serves the topic: both would give the same next id.
 //! - Nothing is written to a context while a broker of a release without contexts runs. As the leader, that broker
@@ -81,7 +82,7 @@ async fn answer_when_released(
             Attempt::Retry(error) => error,
         };
         if request.is_for_unchanging_data()
-            && (node.is_cut_off() || Instant::now() >= begin + LOCAL_READ_DELAY)
+            && (node.metadata.lease().is_none() || Instant::now() >= begin + LOCAL_READ_DELAY)
             && let Ok(replica) = node.find_replica(TOPIC, 0)
             && let Ok(Some(reply)) = time::timeout(TIME_MAX, node.schemas.read_locally(replica, request.clone())).await
         {
@@ -118,7 +119,7 @@ async fn attempt(node: &Arc<Node>, call: &Call, mut request: Request, sender: Op
         return forward(node, leader, &request.for_any_release(call)).await;
     }
     let replica = match node.find_replica(TOPIC, 0) {
-        Ok(replica) if replica.is_leader() && !node.is_cut_off() => replica,
+        Ok(replica) if replica.is_leader() => replica,
         other => return no_leader(other.err().unwrap_or(KafkaError::NotLeaderOrFollower).name()),
     };
     let mut is_unsure = false;

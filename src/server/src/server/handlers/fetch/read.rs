@@ -10,6 +10,7 @@ use crate::errors;
 use crate::node::consumers::Pause;
 use crate::remote::Source;
 use crate::replica::Replica;
+use crate::replica::confirmations::FetchId;
 use crate::replica::idle_followers::FetchOrigin;
 use crate::server::context::RequestContext;
 use crate::server::faults::FaultTarget;
@@ -354,6 +355,8 @@ fn read_one(
         if view.leader_epoch != asked_in {
             return Err(KafkaError::NotLeaderOrFollower.into());
         }
+        let request = FetchId { connection: origin.connection, correlation_id: context.header.correlation_id };
+        replica.confirmations.on_fetch(params.replica_id, request);
         out.high_watermark = view.high_watermark_for(asked.fetch_offset);
         out.deleted_prefix = view.log.deleted_prefix;
         out.purged_end = view.purged_end();
