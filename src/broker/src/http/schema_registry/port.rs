@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 const CONNECTIONS_MAX: usize = 1024;
 const HEAD_BYTES_MAX: usize = 32 << 10;
@@ -122,19 +122,16 @@ impl<S: Service> Port<S> {
     ) -> Result<Reply, Error> {
         let (head, mut body) = request.map_err(|foreign| refused(foreign.refusal))?.into_parts();
         let user = self.service.log_in(&head.headers, peer).await?;
-        let busy = || Code::Unavailable.says("Too many large requests and responses are in progress: try again");
         let is_small = body.size_hint().upper().is_some_and(|bytes| bytes <= SMALL_BYTES as u64);
-        let slot = || time::timeout(IO_TIMEOUT, self.request_slots.acquire());
-        let _held = if is_small { None } else { Some(slot().await.map_err(|_| busy())?) };
-        let read = time::timeout(IO_TIMEOUT, http::read_body(&mut body, BODY_BYTES_MAX)).await;
-        let body =
-            read.map_err(|_| Code::BadRequest.says("The request body did not arrive in time"))?.map_err(|refusal| {
-                tokio::spawn(boxed(time::timeout(
-                    DRAIN_TIME,
-                    async move { while let Some(Ok(_)) = body.frame().await {} },
-                )));
-                refused(refusal)
-            })?;
+        let slots = (!is_small).then_some(&self.request_slots);
+        let (read, _slot) = receive(slots, http::read_body(&mut body, BODY_BYTES_MAX)).await?;
+        let body = read.map_err(|refusal| {
+            tokio::spawn(boxed(time::timeout(
+                DRAIN_TIME,
+                async move { while let Some(Ok(_)) = body.frame().await {} },
+            )));
+            refused(refusal)
+        })?;
         is_busy.store(true, Ordering::Relaxed);
         let mut call = Call { body: body.into(), ..call_of(&head.method, &head.uri) };
         let header = |name: &str| head.headers.get(name).and_then(|it| it.to_str().ok()).unwrap_or_default();
@@ -149,6 +146,28 @@ impl<S: Service> Port<S> {
         }
         Ok(reply)
     }
+}
+
+/// Reads a body with one of `slots`, if it needs one. The wait for the slot and the read have one deadline. Otherwise a
+/// dead peer that has waited would get the full time again, and delay the next request for longer than that may wait.
+async fn receive<T>(
+    slots: Option<&Semaphore>,
+    read: impl Future<Output = T>,
+) -> Result<(T, Option<SemaphorePermit<'_>>), Error> {
+    let must_wait = slots.is_some_and(|slots| slots.available_permits() == 0);
+    let receiving = async {
+        let slot = match slots {
+            Some(slots) => slots.acquire().await.ok(),
+            None => None,
+        };
+        (read.await, slot)
+    };
+    let late = |_| if must_wait { busy() } else { Code::BadRequest.says("The request body did not arrive in time") };
+    time::timeout(IO_TIMEOUT, receiving).await.map_err(late)
+}
+
+fn busy() -> Error {
+    Code::Unavailable.says("Too many large requests and responses are in progress: try again")
 }
 
 fn call_of(method: &Method, uri: &Uri) -> Call {
@@ -176,4 +195,28 @@ fn response(Reply { status, body }: Reply) -> Response {
         (status == Code::Unauthenticated.status()).then_some((WWW_AUTHENTICATE, r#"Basic realm="schema registry""#));
     let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     message::response(status, body, &Vec::from_iter(headers.into_iter().chain(challenge)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::time::MovableClock;
+    use std::future::pending;
+    use std::task::{Context, Waker};
+
+    #[tokio::test]
+    async fn the_wait_for_a_slot_counts_towards_the_timeout_of_a_body() {
+        let clock = Arc::new(MovableClock::default());
+        time::thread_start(Some(Arc::clone(&clock)))();
+        let slots = Semaphore::new(1);
+        let held = slots.acquire().await.unwrap();
+        let context = &mut Context::from_waker(Waker::noop());
+        let mut dead = pin!(receive(Some(&slots), pending::<()>()));
+        assert!(dead.as_mut().poll(context).is_pending());
+        clock.advance(IO_TIMEOUT);
+        drop(held);
+        let error = dead.await.unwrap_err();
+        assert_eq!(Reply::from(error).status, Code::Unavailable.status());
+        assert_eq!(slots.available_permits(), 1);
+    }
 }
