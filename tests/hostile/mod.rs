@@ -5,13 +5,15 @@
 //! panic cannot hide; [`samples`] makes valid bodies of every version of every API; [`lengths`] lies about every length
 //! in them; [`frames`] attacks framing and sizes; [`batches`] what Produce carries; [`bounds`] fills every queue of a
 //! node in this process and sees the read loop pause and resume; [`limits`] covers connection counts and idle time;
-//! [`memory`] checks that memory returns after a burst; [`work`] asks for decompression, compaction and lookups.
+//! [`memory`] checks that memory returns after a burst; [`work`] asks for decompression, compaction and lookups;
+//! [`dead_peers`] stop in the middle of their requests.
 //!
 //! `OTTLA_TEST_SIZE=full` multiplies the work; `OTTLA_BIN` names the binary to attack instead of this one.
 
 mod batches;
 mod bounds;
 mod child;
+mod dead_peers;
 mod frames;
 mod handshakes;
 mod lengths;

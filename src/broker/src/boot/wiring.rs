@@ -245,6 +245,7 @@ impl Wiring<'_> {
             budget: Budget::lowered(config.memory_plan().request_bytes(), budget_bytes),
             peer_budget: Budget::new(config.memory_plan().peer_request_bytes()),
             verification_budget: Budget::new(config.memory_plan().request_bytes() / VERIFICATION_BUDGET_DIVISOR),
+            spill_file: crate::node::spill_file::SpillFile::new(Arc::clone(&replicas)),
             connections: ConnectionCounts::new(limits.clone()),
             controller_connections: ConnectionCounts::new(limits),
             security: Arc::clone(&self.security),

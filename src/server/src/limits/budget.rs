@@ -9,14 +9,23 @@
 //! No lock is taken while nobody waits. Freed bytes go to the smallest waiting reservations, and only those are woken. The
 //! overdraft goes to the one that has waited longest, so a large request is not starved.
 //!
+//! A connection reports a stall when others wait for memory that only its peer can free. Many peers often die together,
+//! so unfinished frames then leave the queue for a while, and continue on disk (`server/spill.rs`).
+//!
 //! Responses in memory are only counted, because they cannot be deferred. Above the limit, connections whose peers do
 //! not read theirs are closed (see [`crate::server::connection`]).
 
+use crate::time::Instant;
 use ottla_base::sync::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use std::time::Duration;
+use tokio::sync::futures::Notified;
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
+
+/// How long a stall counts as recent. The node must reach the unfinished frames of the other dead peers in this time.
+const RECENT_STALL: Duration = Duration::from_secs(10);
 
 /// Shared count of the bytes that requests and responses hold.
 #[derive(Debug)]
@@ -30,6 +39,8 @@ pub struct Budget {
     waiting: AtomicUsize,
     waiters: Mutex<Waiters>,
     overflow: Arc<Semaphore>,
+    last_stall: Mutex<Option<Instant>>,
+    stalls: Notify,
     /// Serializes large responses that wait for other responses to be sent.
     pub(crate) listing_turn: Semaphore,
 }
@@ -57,6 +68,8 @@ impl Budget {
             waiting: AtomicUsize::new(0),
             waiters: Mutex::default(),
             overflow: Arc::new(Semaphore::new(1)),
+            last_stall: Mutex::default(),
+            stalls: Notify::new(),
             listing_turn: Semaphore::new(1),
         })
     }
@@ -92,6 +105,21 @@ impl Budget {
     /// How many requests wait for bytes now.
     pub fn waiting(&self) -> usize {
         self.waiting.load(Ordering::Relaxed)
+    }
+
+    /// Records that a stalled peer holds memory that others wait for.
+    pub(crate) fn report_stall(&self) {
+        *self.last_stall.lock() = Some(Instant::now());
+        self.stalls.notify_waiters();
+    }
+
+    pub(crate) fn has_recent_stall(&self) -> bool {
+        self.last_stall.lock().is_some_and(|at| at.elapsed() < RECENT_STALL)
+    }
+
+    /// Completes at the first stall that is reported after this call.
+    pub(crate) fn next_stall(&self) -> Notified<'_> {
+        self.stalls.notified()
     }
 
     /// Returns the bytes of unsent responses in memory.
@@ -200,14 +228,18 @@ impl Reservation {
         self.held
     }
 
+    pub(crate) fn budget(&self) -> &Arc<Budget> {
+        &self.budget
+    }
+
     /// Whether this reservation holds the permit to exceed the limit.
     pub fn overdraws(&self) -> bool {
         self.overflow.is_some()
     }
 
-    /// Whether any reservation is waiting for bytes from the same budget.
+    /// Whether any reservation is waiting for bytes from the same budget. After a stall, the waiters may be on disk.
     pub fn is_waited_for(&self) -> bool {
-        self.budget.waiting() > 0
+        self.budget.waiting() > 0 || self.budget.has_recent_stall()
     }
 
     /// Adds `n` bytes if the budget has them now (or this reservation may overdraw it).
@@ -246,6 +278,20 @@ impl Reservation {
         }
         self.budget.used.fetch_add(n - waiting.leave(), Ordering::SeqCst);
         self.held += n;
+    }
+
+    /// Like [`Reservation::grow`], but returns without the bytes as soon as the budget has a recent stall.
+    pub(crate) async fn grow_unless_stalled(&mut self, n: usize) {
+        let budget = Arc::clone(&self.budget);
+        let stall = budget.next_stall();
+        if !budget.has_recent_stall() {
+            tokio::select! {
+                // The stalled peer's overdraft must not pass to the next dead one.
+                biased;
+                () = stall => {}
+                () = self.grow(n) => {}
+            }
+        }
     }
 
     /// Gives back all but `n` bytes.
@@ -377,6 +423,20 @@ mod tests {
         assert_eq!(budget.used(), 41);
         drop((b, c));
         assert_eq!(budget.used(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_stall_ends_the_waits_of_unfinished_frames_before_they_get_the_overdraft() {
+        let budget = Budget::new(100);
+        let (all, overdraft) = exhausted(&budget, 10).await;
+        let mut others: Vec<_> = (0..10).map(|_| Reservation::new(&budget)).collect();
+        let mut waiting: Vec<_> = others.iter_mut().map(|other| Box::pin(other.grow_unless_stalled(10))).collect();
+        let context = &mut Context::from_waker(Waker::noop());
+        assert!(waiting.iter_mut().all(|it| it.as_mut().poll(context).is_pending()));
+        budget.report_stall();
+        drop(overdraft);
+        assert!(waiting.iter_mut().all(|it| it.as_mut().poll(context).is_ready()));
+        assert_eq!((budget.used(), budget.waiting(), budget.overflow.available_permits()), (all.held(), 0, 1));
     }
 
     #[tokio::test]

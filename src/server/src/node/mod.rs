@@ -6,7 +6,7 @@
 //! [`consumers`], [`chaos`], `races`, [`leader_move`] and [`as_version`] (for tests), [`schema_verdicts`] (the cache of schema
 //! validation), [`declared`] (what `--topic` and `--seed` ask for), [`observer`] (for diagnoses), `first_use` and
 //! `strict_notice` (with and without `--strict`), `failures` (the list of failed requests), `memory` (the use of its
-//! budgets), `redpanda` (for the image).
+//! budgets), [`spill_file`] (unfinished requests on disk), `redpanda` (for the image).
 
 pub mod as_version;
 pub mod chaos;
@@ -29,6 +29,7 @@ pub mod races;
 pub mod redpanda;
 pub mod schema_verdicts;
 pub mod shares;
+pub mod spill_file;
 mod streams_topics;
 #[doc(hidden)]
 pub mod strict_notice;
@@ -85,6 +86,7 @@ pub struct Node {
     pub peer_budget: Arc<Budget>,
     /// Limits the part of `budget` that Produces hold while they wait for a transaction coordinator.
     pub verification_budget: Arc<Budget>,
+    pub spill_file: Arc<spill_file::SpillFile>,
     /// Open connections of clients and brokers.
     pub connections: Arc<ConnectionCounts>,
     /// Open connections to controller listeners, which have limits of their own.

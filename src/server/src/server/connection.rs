@@ -12,6 +12,7 @@
 //! - A Produce returns the memory of its records once they are in the logs. It keeps a little until followers have fetched them, so
 //!   Fetches and requests between nodes have a budget of their own, and pipelining stops when half of the budget is in use.
 //! - Nothing is started, and nothing read, while a response waits for a peer that does not read.
+//! - A peer that stalls with memory that others wait for is closed. Further dead peers add no delay (`super::spill`).
 //! - Produces that have been read together are appended together (see [`Cork`](super::context::Cork)).
 //! - A connection without a byte in either direction for `connections.max.idle.ms` is closed, whatever it waits for, as in Kafka.
 //! - A client that exceeds a quota gets its response first. Its connection is then muted for the throttle time.
@@ -61,7 +62,7 @@ const FREE_WAITING_BYTES: usize = 64 * 1024;
 /// How often to check whether a stalled peer holds memory that other connections need.
 const STALL_CHECK: Duration = Duration::from_secs(10);
 /// The stall check interval for the connection that overdraws the budget. It is short because all other connections
-/// wait, and the next one to overdraw may be stalled too.
+/// wait. If its frame is still unfinished then, they stop waiting, even if the peer is only slow.
 const OVERDRAFT_CHECK: Duration = Duration::from_secs(2);
 /// The minimum rate at which a peer must send or receive while others wait for the memory that it holds.
 const STALL_BYTES_PER_MS: usize = 64;
@@ -139,7 +140,7 @@ pub async fn serve(stream: &mut Transport, info: &Arc<ConnectionInfo>) -> Closed
     let login = info.guard.sasl.clone().map(|server| Box::new(Login::new(server)));
     let mut connection = Connection {
         stream,
-        input: Input::new(frame_bytes_max(info, login.as_deref())),
+        input: Input::new(frame_bytes_max(info, login.as_deref()), &node.spill_file),
         login,
         next: None,
         client_id: None,
@@ -626,7 +627,16 @@ impl Connection<'_> {
         if self.is_drained {
             return false;
         }
-        if self.next.is_none() && !self.out.is_empty() {
+        match self.input.poll_spill(cx) {
+            Ok(false) => {}
+            Ok(true) => return true,
+            Err(error) => {
+                self.end(Closed::Io(error));
+                return true;
+            }
+        }
+        // Unsent responses keep the next frame from being read, or from being started.
+        if self.next.is_none() && !self.out.is_empty() || self.out.len() >= WRITE_GATHER {
             self.input.poll_granted(cx);
         }
         if self.ended.is_some() || self.next.is_some() || !self.out.is_empty() || self.is_muted(cx) {
@@ -716,12 +726,23 @@ impl Connection<'_> {
                 if check > now {
                     next = next.min(check);
                 } else if self.is_too_slow(moved, now.duration_since(since)) {
+                    self.report_stall();
                     return Poll::Ready(Closed::TooSlow);
                 } else {
+                    if self.unfinished().is_some_and(|(_, reading)| reading.overdraws()) {
+                        self.report_stall();
+                    }
                     self.window = None;
                 }
             }
             self.timer.as_mut().reset(next);
+        }
+    }
+
+    /// Reports a stall if others wait for the memory of this connection's next frame.
+    fn report_stall(&self) {
+        if let Some((_, reading)) = self.input.held().filter(|(_, reading)| reading.is_waited_for()) {
+            reading.budget().report_stall();
         }
     }
 
@@ -731,18 +752,26 @@ impl Connection<'_> {
         match self.unfinished() {
             Some((_, reading)) if reading.overdraws() => Some(OVERDRAFT_CHECK),
             Some(_) => Some(STALL_CHECK),
-            None => (!self.out.is_empty()).then_some(STALL_CHECK),
+            None => (!self.out.is_empty() || self.is_receiving_to_disk()).then_some(STALL_CHECK),
         }
     }
 
     /// Returns a frame's reserved bytes and its reservation, while the peer is free to send the rest of it.
     fn unfinished(&self) -> Option<(usize, &Reservation)> {
-        let is_read = self.ended.is_none()
+        self.input.held().filter(|_| self.is_read())
+    }
+
+    /// Whether the next frame is on disk, while the peer is free to send the rest of it.
+    fn is_receiving_to_disk(&self) -> bool {
+        self.input.is_receiving_to_disk() && self.is_read()
+    }
+
+    fn is_read(&self) -> bool {
+        self.ended.is_none()
             && self.next.is_none()
             && self.out.is_empty()
             && (self.muted.is_none() || self.input.has_reservation())
-            && self.may_start();
-        self.input.held().filter(|_| is_read)
+            && self.may_start()
     }
 
     /// Whether the peer, which has transferred `moved` bytes in `time`, is too slow while other connections need its
@@ -751,7 +780,8 @@ impl Connection<'_> {
         let least = usize::try_from(time.as_millis()).unwrap_or(usize::MAX).saturating_mul(STALL_BYTES_PER_MS);
         match self.unfinished() {
             Some((held, reading)) => moved < least.min(held / STALL_DIVISOR) && reading.is_waited_for(),
-            None if self.out.is_empty() => false,
+            // Nobody waits for a frame on disk, so any progress is enough.
+            None if self.out.is_empty() => moved == 0 && self.is_receiving_to_disk(),
             None => {
                 // Nothing is read while a response is unsent, so a peer that stops reading also keeps its next frame.
                 let holds_frame = moved == 0

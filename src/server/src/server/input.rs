@@ -7,8 +7,10 @@
 //!   and not heartbeats. Everything above is reserved by what the connection has sent, not by what it announces.
 //! - While the task waits for the socket, the low-water mark is below what the peer has yet to send of its frame.
 //! - A frame has an allocation of its own size, so that it pins no larger buffer.
+//! - After a stall, an unfinished frame does not wait for memory, but continues on disk (`super::spill`).
 
 use crate::limits::budget::{Budget, Reservation};
+use crate::node::spill_file::SpillFile;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_net::transport::Transport;
 use std::cell::Cell;
@@ -19,10 +21,13 @@ use std::task::{Context, Poll};
 use tokio::io::AsyncReadExt;
 
 use super::context::PRODUCE_KEY;
+use super::spill::{Spill, Stored};
 
 /// The size of a read when no large frame is under way. A request with one full batch of a producer's default size, 16
 /// KiB, fits, so that it takes one read.
 pub const READ_CHUNK: usize = 20 * 1024;
+/// The size prefix of a frame, and its API key, which selects the budget.
+const HEAD_BYTES: usize = 6;
 /// The read size while Produces are pipelined. The batches of one read are appended in one write.
 const READ_AHEAD: usize = 128 * 1024;
 /// The maximum size of one read.
@@ -59,6 +64,22 @@ enum Memory {
     Growing(Pin<Box<dyn Future<Output = Reservation> + Send>>),
 }
 
+/// The result of growing a frame's reservation.
+#[derive(Debug)]
+enum Growth {
+    Granted,
+    Waiting,
+    /// The frame must not wait, because of a recent stall. This is the reservation that it had.
+    Stalled(Reservation),
+}
+
+/// What a frame that waits for memory does after a stall.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum OnStall {
+    Wait,
+    Spill,
+}
+
 /// A connection's read buffer.
 pub struct Input {
     bytes: BytesMut,
@@ -77,11 +98,16 @@ pub struct Input {
     low_water: usize,
     /// The memory of the frame at the head, or of the one that was taken last and has not started.
     memory: Memory,
+    /// The frame at the head, while it is on disk. `bytes` then has only its first [`HEAD_BYTES`].
+    spill: Option<Spill>,
+    spill_file: Arc<SpillFile>,
+    /// Applies to the frame at the head. One that has come back from the disk is not spilled again.
+    on_stall: OnStall,
     frame_bytes_max: usize,
 }
 
 impl Input {
-    pub fn new(frame_bytes_max: usize) -> Input {
+    pub fn new(frame_bytes_max: usize, spill_file: &Arc<SpillFile>) -> Input {
         Input {
             bytes: BytesMut::new(),
             allocated: 0,
@@ -91,6 +117,9 @@ impl Input {
             expected: 0,
             low_water: 1,
             memory: Memory::None,
+            spill: None,
+            spill_file: Arc::clone(spill_file),
+            on_stall: OnStall::Spill,
             frame_bytes_max,
         }
     }
@@ -129,6 +158,7 @@ impl Input {
     /// Takes the complete frame at the head, without its size.
     pub fn take_frame(&mut self, frame_bytes: usize) -> Bytes {
         self.expected = self.expected.max(frame_bytes.saturating_mul(2)).min(EXPECTED_MAX);
+        self.on_stall = OnStall::Spill;
         self.bytes.advance(4);
         let frame = if self.reads_ahead {
             let frame = Bytes::copy_from_slice(&self.bytes[..frame_bytes]);
@@ -169,11 +199,13 @@ impl Input {
             return Poll::Pending;
         }
         if produces.is_lowered() {
-            stream.set_reads_ahead(produces.has_headroom());
+            stream.set_reads_ahead(produces.has_headroom() && self.spill.is_none());
+        }
+        if self.spill.is_some() {
+            return self.poll_read_spilled(stream, budget, cx);
         }
         let missing = announced.map_or(0, |len| 4 + len - self.bytes.len());
-        // Six bytes include the API key, which selects the budget.
-        let is_large = may_start && self.bytes.len() + missing > READ_CHUNK && self.bytes.len() >= 6;
+        let is_large = may_start && self.bytes.len() + missing > READ_CHUNK && self.bytes.len() >= HEAD_BYTES;
         let is_ahead = may_start && self.streaming && self.bytes.len() + missing <= READ_AHEAD / 2;
         let read = if is_ahead && self.try_reserve_read_ahead(produces) {
             self.take_large_buffer();
@@ -202,8 +234,15 @@ impl Input {
             } else {
                 doubled.saturating_add(arrived.saturating_mul(2)).min(missing).min(READ_CHUNK_MAX)
             };
-            if !self.poll_memory(self.bytes.len() + want, budget, cx) {
-                return Poll::Pending;
+            match self.poll_memory(self.bytes.len() + want, budget, self.on_stall, cx) {
+                Growth::Granted => {}
+                Growth::Waiting => return Poll::Pending,
+                Growth::Stalled(reservation) => {
+                    self.begin_spill(self.bytes.len() + missing, reservation);
+                    // Only `poll_spill` continues from here.
+                    cx.waker().wake_by_ref();
+                    return Poll::Pending;
+                }
             }
             self.own_allocation();
             // Growing a huge frame by doubling could need twice its size while it is copied. Only one connection at a
@@ -239,6 +278,56 @@ impl Input {
             self.allocated += n;
         }
         read
+    }
+
+    fn begin_spill(&mut self, frame_bytes: usize, reservation: Reservation) {
+        let head = BytesMut::from(&self.bytes[..HEAD_BYTES]);
+        let received = std::mem::replace(&mut self.bytes, head);
+        self.allocated = HEAD_BYTES;
+        // This turns off the low-water mark, which is computed from `bytes`.
+        self.expected = 0;
+        self.spill = Some(Spill::begin(&self.spill_file, received, frame_bytes, reservation));
+    }
+
+    fn poll_read_spilled(
+        &mut self,
+        stream: &mut Transport,
+        budget: &Arc<Budget>,
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<usize>> {
+        let Some(Spill::Receiving(frame)) = self.spill.take_if(|spill| matches!(spill, Spill::Receiving(_))) else {
+            return Poll::Pending;
+        };
+        let mut chunk = BUFFER.take();
+        chunk.reserve(READ_CHUNK);
+        let mut room = (&mut chunk).limit(frame.wanted_bytes().min(READ_CHUNK));
+        let polled = pin!(stream.read_buf(&mut room)).poll(cx);
+        self.spill = Some(frame.receive(&chunk, budget));
+        chunk.clear();
+        BUFFER.set(chunk);
+        polled
+    }
+
+    /// Continues a spilled frame that waits for the disk or for memory. Returns whether that wait has ended.
+    pub fn poll_spill(&mut self, cx: &mut Context<'_>) -> io::Result<bool> {
+        let Some(Spill::Waiting(waiting)) = &mut self.spill else { return Ok(false) };
+        let Poll::Ready(stored) = waiting.as_mut().poll(cx) else { return Ok(false) };
+        self.spill = None;
+        match stored? {
+            Stored::OnDisk(frame) => self.spill = Some(Spill::Receiving(frame)),
+            Stored::InMemory(bytes, reservation) => {
+                self.allocated = bytes.len();
+                self.bytes = bytes;
+                self.memory = Memory::Held(reservation);
+                self.on_stall = OnStall::Wait;
+            }
+        }
+        Ok(true)
+    }
+
+    /// Whether the next frame is on disk, and waits only for its peer.
+    pub fn is_receiving_to_disk(&self) -> bool {
+        matches!(self.spill, Some(Spill::Receiving(_)))
     }
 
     /// Sets the low-water mark so that the task wakes for large parts of an expected frame, not for each packet or TLS
@@ -318,7 +407,7 @@ impl Input {
         budget: &Arc<Budget>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Reservation>> {
-        if !self.poll_memory(wanted, budget, cx) {
+        if !matches!(self.poll_memory(wanted, budget, OnStall::Wait, cx), Growth::Granted) {
             return Poll::Pending;
         }
         match std::mem::replace(&mut self.memory, Memory::None) {
@@ -327,9 +416,9 @@ impl Input {
         }
     }
 
-    /// Whether the next frame holds or is waiting for a reservation.
+    /// Whether the next frame holds or is waiting for a reservation, or has disk space in its place.
     pub fn has_reservation(&self) -> bool {
-        !matches!(self.memory, Memory::None)
+        !matches!(self.memory, Memory::None) || self.spill.is_some()
     }
 
     /// Whether a complete frame lies in memory that was reserved for reading ahead.
@@ -352,8 +441,8 @@ impl Input {
         }
     }
 
-    /// Grows the reservation to `wanted` bytes if necessary, and returns whether it has them.
-    fn poll_memory(&mut self, wanted: usize, budget: &Arc<Budget>, cx: &mut Context<'_>) -> bool {
+    /// Grows the reservation to `wanted` bytes if necessary.
+    fn poll_memory(&mut self, wanted: usize, budget: &Arc<Budget>, on_stall: OnStall, cx: &mut Context<'_>) -> Growth {
         loop {
             let mut reservation = match std::mem::replace(&mut self.memory, Memory::None) {
                 Memory::None => Reservation::new(budget),
@@ -362,23 +451,29 @@ impl Input {
                     Poll::Ready(reservation) => reservation,
                     Poll::Pending => {
                         self.memory = Memory::Growing(growing);
-                        return false;
+                        return Growth::Waiting;
                     }
                 },
             };
             let missing = wanted.saturating_sub(reservation.held());
             if missing == 0 || reservation.try_grow(missing) {
                 self.memory = Memory::Held(reservation);
-                return true;
+                return Growth::Granted;
+            }
+            if on_stall == OnStall::Spill && reservation.budget().has_recent_stall() {
+                return Growth::Stalled(reservation);
             }
             self.memory = Memory::Growing(Box::pin(async move {
-                reservation.grow(missing).await;
+                match on_stall {
+                    OnStall::Wait => reservation.grow(missing).await,
+                    OnStall::Spill => reservation.grow_unless_stalled(missing).await,
+                }
                 reservation
             }));
         }
     }
 
-    /// Returns an unfinished frame's reserved bytes and its reservation. Returns `None` up to [`FREE_BYTES`], and while
+    /// Returns an unfinished frame's reserved bytes and its reservation. Returns `None` if it has none, and while
     /// this connection is itself waiting for memory.
     pub fn held(&self) -> Option<(usize, &Reservation)> {
         let reading = match &self.memory {
@@ -387,7 +482,7 @@ impl Input {
             Memory::Growing(_) => return None,
         };
         let held = reading.map_or(0, Reservation::held) + self.ahead.as_ref().map_or(0, Reservation::held);
-        Some((held, reading.or(self.ahead.as_ref())?)).filter(|_| held > FREE_BYTES)
+        Some((held, reading.or(self.ahead.as_ref())?)).filter(|_| held > 0)
     }
 }
 

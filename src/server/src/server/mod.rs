@@ -3,7 +3,7 @@
 //! From the top; no file uses one above it:
 //! - [`listeners`] open and close, [`listener`] accepts, `admission` and `login` authenticate.
 //! - [`connection`] orders the requests between `input` and [`output`]. [`request_time`] measures them, and [`tap`]
-//!   shows them to the test controls and the web UI.
+//!   shows them to the test controls and the web UI. `spill` receives frames on disk while stalled peers hold the memory.
 //! - [`routing`] finds a request's API, and [`handlers`] has one file for each. [`schema_registry`] reaches `_schemas`.
 //! - [`dispatch`] starts a request, here or at the controller.
 //! - `intercept` stands between the handlers and the features for tests.
@@ -38,4 +38,5 @@ pub mod reply;
 pub mod request_time;
 pub mod routing;
 pub mod schema_registry;
+mod spill;
 pub mod tap;
