@@ -758,6 +758,26 @@ fn a_smaller_isr_counts_together_with_the_floor_that_it_was_agreed_on_by() {
 }
 
 #[test]
+fn a_lone_leader_stops_waiting_for_a_follower_that_falls_silent_before_it_joins() {
+    const LAG_MS_MAX: u64 = 3_600_000;
+    let broker = Broker::with(&["broker.session.timeout.ms=600000", &format!("replica.lag.time.max.ms={LAG_MS_MAX}")]);
+    let mut follower = Follower::join(&broker);
+    let mut client = broker.connect();
+    replicated(&mut client, "t", 1);
+    client.call(&produce_request("t", 0, batch(&["v"]), 1), 12);
+    let replica = broker.node().unwrap().node().find_replica("t", 0).unwrap();
+    replica.with_partition(|partition, now| partition.maybe_shrink_isr(now.plus_ms(2 * LAG_MS_MAX)));
+    wait_for("the smaller ISR", || replica.view().log.high_watermark == 1);
+    // The second fetch reaches the log end of the first, but not the high watermark.
+    for offset in [1, 2] {
+        assert_eq!(produce(&mut client, "t", batch(&["v"])).error_code, 0);
+        follower.fetch("t", &[(0, 0, offset)]);
+    }
+    let response = client.call(&produce_request("t", 0, batch(&["v"]), -1).with_timeout_ms(60_000), 12);
+    assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
+}
+
+#[test]
 fn produces_that_wait_for_a_follower_leave_the_memory_to_others() {
     const BUDGET: usize = 4 << 20;
     let waits = ["broker.session.timeout.ms=600000", "replica.lag.time.max.ms=600000"];

@@ -34,6 +34,9 @@ use tokio::task::AbortHandle;
 /// The backoff after a flush has failed for lack of file descriptors or memory.
 const RETRY: Duration = Duration::from_millis(250);
 
+/// How often a leader checks that a follower that is about to join the ISR still fetches.
+const JOIN_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
 /// The backoff after a transient failure to remove a file or directory.
 const REMOVAL_RETRY_MS: u64 = 10_000;
 
@@ -56,6 +59,7 @@ pub(crate) trait LogOwner: Any + Send + Sync {
     fn flush_delay_ms(&self, key: Key) -> Option<u64>;
     fn on_flush_due(self: Arc<Self>, key: Key);
     fn on_idle_flush_due(self: Arc<Self>, key: Key);
+    fn on_join_check_due(&self, key: Key);
     fn on_synced(self: Arc<Self>, key: Key, token: FlushToken, result: io::Result<()>) -> Synced;
     fn on_error(self: Arc<Self>, key: Key, error: &StorageError);
     fn on_offline(&self, key: Key);
@@ -237,16 +241,33 @@ impl EffectRunner {
             let wait_ms = due_mono_ms.saturating_add(delay_ms).saturating_sub(this.clock.now().mono_ms);
             // With `flush.ms=0` a log stays due until its sync has finished, which must not become a busy loop.
             time::sleep(Duration::from_millis(wait_ms.max(1))).await;
-            // The partition may be waiting for its disk, so the call counts as one of its directory's syncs.
-            let directory = this.owner().and_then(|owner| owner.sync_target(key)).map(|(directory, _)| directory);
-            let permit = this.sync_permits(directory).acquire_owned().await;
-            this.tell_owner(move |owner| {
-                let _permit = permit;
+            let flush = move |owner: Arc<dyn LogOwner>| {
                 has_fired.store(true, Ordering::Release);
                 owner.on_flush_due(key);
-            });
+            };
+            this.tell_owner_with_permit(key, flush).await;
         };
         self.runtime.spawn(timer).abort_handle()
+    }
+
+    /// Tells the owner soon to check whether a leader still has to wait for a follower outside its ISR.
+    pub(super) fn check_join_later(self: &Arc<Self>, key: Key) {
+        let this = Arc::clone(self);
+        self.runtime.spawn(async move {
+            time::sleep(JOIN_CHECK_INTERVAL).await;
+            this.tell_owner_with_permit(key, move |owner| owner.on_join_check_due(key)).await;
+        });
+    }
+
+    /// Makes a call that locks a partition. That may be waiting for its disk, so the call counts as one of its
+    /// directory's syncs.
+    async fn tell_owner_with_permit(&self, key: Key, f: impl FnOnce(Arc<dyn LogOwner>) + Send + 'static) {
+        let directory = self.owner().and_then(|owner| owner.sync_target(key)).map(|(directory, _)| directory);
+        let permit = self.sync_permits(directory).acquire_owned().await;
+        self.tell_owner(move |owner| {
+            let _permit = permit;
+            f(owner);
+        });
     }
 
     /// Flushes the idle logs of a directory, instead of those that remain from the previous call. Each is requested

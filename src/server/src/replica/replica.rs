@@ -114,6 +114,8 @@ pub struct State {
     /// Whether the log has been reported as offline.
     is_reported_offline: bool,
     flush_timer: FlushTimer,
+    /// Whether a call of [`Replica::on_join_check`] is scheduled.
+    is_join_check_scheduled: bool,
     /// The appends whose responses wait for a sync because of `flush.messages`, each with its end offset.
     unflushed: Vec<(i64, ProduceToken, AppendInfo)>,
     producers: CountedProducers,
@@ -159,6 +161,13 @@ impl State {
                 Some(error) => self.effects.report(self.key, &error),
                 None => self.effects.log_went_offline(self.key),
             }
+        }
+    }
+
+    fn schedule_join_check(&mut self, now: Now) {
+        if !self.is_join_check_scheduled && self.partition.has_joining_follower(now) {
+            self.is_join_check_scheduled = true;
+            self.effects.check_join_later(self.key);
         }
     }
 
@@ -449,6 +458,7 @@ impl Replica {
             coordinator_high_watermark: (is_internal_topic(&topic) || &*topic == ottla_registry::TOPIC).then_some(-1),
             is_reported_offline: false,
             flush_timer: FlushTimer::default(),
+            is_join_check_scheduled: false,
             unflushed: Vec::new(),
             reported: None,
         };
@@ -609,13 +619,27 @@ impl Replica {
     /// replica until the replica marks a change.
     pub fn on_follower_fetch(&self, fetch: FollowerFetch, origin: FetchOrigin<'_>) -> Option<Arc<Presence>> {
         self.actor.with(|state| {
-            let done = state.partition.on_follower_fetch(fetch, state.clock.now());
+            let now = state.clock.now();
+            let done = state.partition.on_follower_fetch(fetch, now);
+            state.schedule_join_check(now);
             state.publish();
             state.answer(done);
             let presence = state.partition.let_follower_idle(fetch);
             self.idle_followers.on_fetch(fetch.broker, origin, presence.clone());
             presence
         })
+    }
+
+    /// See [`Partition::on_join_check`].
+    pub(super) fn on_join_check(&self) {
+        self.actor.with(|state| {
+            let now = state.clock.now();
+            let done = state.partition.on_join_check(now);
+            state.is_join_check_scheduled = false;
+            state.schedule_join_check(now);
+            state.publish();
+            state.answer(done);
+        });
     }
 
     /// Handles the controller's response to an ISR proposal, or the absence of one.

@@ -34,6 +34,12 @@ impl LogOwner for ReplicaManager {
         }
     }
 
+    fn on_join_check_due(&self, key: Key) {
+        if let Some(replica) = self.get(key.0, key.1) {
+            replica.on_join_check();
+        }
+    }
+
     fn on_synced(self: Arc<Self>, key: Key, token: FlushToken, result: std::io::Result<()>) -> Synced {
         let Some(replica) = self.get(key.0, key.1) else { return Synced::Done };
         match result {
