@@ -101,6 +101,7 @@ fn a_hung_directory_is_left_to_other_replicas_and_stops_no_other_directory() {
         assert!(!waits, "a client is left waiting for the disk");
     }
     wait_for("a refusal", || write(&world, alone_hung) == Some(STORAGE_ERROR));
+    wait_for("the lease of the other directory's coordinators", || node_of(&world).metadata.lease().is_some());
     wait_for("a write to the other directory", || write(&world, alone_well) == Some(0));
     client.call(&produce_request(followed_well, 0, batch(&["v"]), 1), 9);
     let copied = || node_of(&world).find_replica(followed_well, 0).unwrap().view().log.log_end_offset;

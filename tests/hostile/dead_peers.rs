@@ -115,6 +115,23 @@ fn a_large_write_does_not_wait_for_each_producer_that_died_after_its_first_bytes
     write_after_deaths(100);
 }
 
+#[test]
+fn a_peer_that_trickles_does_not_keep_the_temporary_file() {
+    with_clock(SETTINGS, |broker, clock| {
+        create(&mut broker.connect(), "t", 1, &[]);
+        let request = produce_frame(0, 1);
+        let mut slow = Vec::from_iter((0..DEAD).map(|_| Peer::connect(broker, None)));
+        slow.iter_mut().for_each(|peer| peer.die_after(&request[..300_000]));
+        wait_for_exhaustion(broker, &slow);
+        Peer::connect(broker, None).call(&request);
+        wait_for("the slow peers to be closed", || {
+            slow.iter_mut().for_each(|peer| peer.die_after(&[0]));
+            clock.advance(STALL_CHECK / 10);
+            slow.iter().filter(|peer| peer.is_closed()).count() > slow.len() / 2
+        });
+    });
+}
+
 /// Live producers with `acks=0` wait in the same queue as the dead ones, and must not be taken for dead.
 fn write_among_deaths(broker: &Broker, tls: Option<&tls::Client>) {
     const LIVE: usize = 10;

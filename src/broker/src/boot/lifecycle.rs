@@ -248,8 +248,7 @@ async fn run(node: Arc<Node>, registration: Registration) {
 /// while this task is paused.
 fn publish_lease(node: &Node, lease: &mut Lease) {
     lease.on_applied(node.metadata.applied());
-    let directories = node.replicas.directories();
-    if directories.metadata_waits() || directories.any_hung() {
+    if node.replicas.directories().metadata_waits() {
         lease.end();
     }
     // A pause between the two readings of the clock can only shorten the lease.

@@ -201,6 +201,7 @@ impl Wiring<'_> {
         let host = Host {
             clock: self.skipping_clock(Skipped::after),
             metadata: Arc::clone(&metadata),
+            replicas: Arc::clone(&replicas),
             runtime: self.data.clone(),
             dialer: Arc::clone(&self.security.brokers),
             waits: config.waits,

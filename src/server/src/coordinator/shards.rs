@@ -112,6 +112,7 @@ pub trait Coordinators: Debug + Send + Sync {
 pub struct Host {
     pub clock: Arc<dyn Clock>,
     pub metadata: Arc<MetadataCache>,
+    pub replicas: Arc<crate::replica::ReplicaManager>,
     pub runtime: Handle,
     pub dialer: Arc<crate::client::Dialer>,
     pub waits: Waits,
@@ -472,7 +473,9 @@ impl<K: Kind> Shards<K> {
     }
 
     async fn confirmed(&self, handle: &ShardHandle<K::Machine>) -> Result<Leadership, KafkaError> {
-        let leadership = |handle: &ShardHandle<K::Machine>| Leadership::of(&self.host.metadata, &handle.replica);
+        let leadership = |handle: &ShardHandle<K::Machine>| {
+            Leadership::of(&self.host.metadata, &self.host.replicas, &handle.replica)
+        };
         let own = leadership(handle);
         // Otherwise a request for many keys would wait for the same silent follower at one shard after the other.
         let ask_all = |_: &KafkaError| self.active_handles().iter().for_each(|it| leadership(it).ask_followers());

@@ -65,10 +65,6 @@ impl SpillFile {
     }
 
     fn open(&self) -> io::Result<Arc<OpenFile>> {
-        let mut current = self.open.lock();
-        if let Some(open) = current.upgrade() {
-            return Ok(open);
-        }
         let (storage, directories) = (self.replicas.storage(), self.replicas.directories());
         let stalled = directories.stalled_ids();
         let is_usable = |directory: &usize| {
@@ -76,6 +72,11 @@ impl SpillFile {
                 && !directories.space(*directory).is_lacking()
                 && !stalled.contains(&directories.all()[*directory].id)
         };
+        let mut current = self.open.lock();
+        // A write that hangs keeps its file open, and must not draw other requests to that disk.
+        if let Some(open) = current.upgrade().filter(|open| is_usable(&open.directory)) {
+            return Ok(open);
+        }
         let directory = directories.indexes().find(is_usable).ok_or(io::ErrorKind::StorageFull)?;
         let path = directories.path(directory).join(FILE_NAME);
         // A crash right here leaves an empty file.
@@ -86,6 +87,11 @@ impl SpillFile {
         storage.remove_file(&path)?;
         let open = Arc::new(OpenFile { file: file?, directory, allocation: Mutex::default() });
         *current = Arc::downgrade(&open);
+        tracing::info!(
+            "Stalled clients hold the memory for requests, so unfinished requests continue in a temporary file in {}. \
+             It is removed when they are complete or their connections are closed.",
+            directories.path(directory).display()
+        );
         Ok(open)
     }
 

@@ -68,6 +68,8 @@ const OVERDRAFT_CHECK: Duration = Duration::from_secs(2);
 const STALL_BYTES_PER_MS: usize = 64;
 /// A peer that sends this fraction of an unfinished frame's memory between two checks has not stalled.
 const STALL_DIVISOR: usize = 8;
+/// A peer that sends this much of a frame on disk between two checks has not stalled.
+const SPILLED_BYTES_MIN: usize = 16 * 1024;
 /// How long a peer may take to accept the last responses once its connection is to be closed.
 const CLOSING_TIME: Duration = Duration::from_secs(5);
 /// How long a connection is served by a broker that may have been replaced without knowing it.
@@ -780,8 +782,8 @@ impl Connection<'_> {
         let least = usize::try_from(time.as_millis()).unwrap_or(usize::MAX).saturating_mul(STALL_BYTES_PER_MS);
         match self.unfinished() {
             Some((held, reading)) => moved < least.min(held / STALL_DIVISOR) && reading.is_waited_for(),
-            // Nobody waits for a frame on disk, so any progress is enough.
-            None if self.out.is_empty() => moved == 0 && self.is_receiving_to_disk(),
+            // Nobody waits for a frame on disk, but it keeps the whole file from being removed.
+            None if self.out.is_empty() => moved < least.min(SPILLED_BYTES_MIN) && self.is_receiving_to_disk(),
             None => {
                 // Nothing is read while a response is unsent, so a peer that stops reading also keeps its next frame.
                 let holds_frame = moved == 0

@@ -8,7 +8,7 @@
 //! controllers keeps serving, and so does a partition without other replicas.
 
 use crate::controller::MetadataCache;
-use crate::replica::Replica;
+use crate::replica::{Replica, ReplicaManager};
 use crate::time::{self, Instant};
 use ottla_base::errors::KafkaError;
 use std::sync::Arc;
@@ -23,15 +23,21 @@ const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub(super) struct Leadership {
     metadata: Arc<MetadataCache>,
+    replicas: Arc<ReplicaManager>,
     replica: Arc<Replica>,
     leader_epoch: i32,
     lease: Option<u64>,
 }
 
 impl Leadership {
-    pub(super) fn of(metadata: &Arc<MetadataCache>, replica: &Arc<Replica>) -> Leadership {
+    pub(super) fn of(
+        metadata: &Arc<MetadataCache>,
+        replicas: &Arc<ReplicaManager>,
+        replica: &Arc<Replica>,
+    ) -> Leadership {
         Leadership {
             metadata: Arc::clone(metadata),
+            replicas: Arc::clone(replicas),
             replica: Arc::clone(replica),
             leader_epoch: replica.view().leader_epoch,
             lease: metadata.lease(),
@@ -40,6 +46,11 @@ impl Leadership {
 
     /// Fails with NOT_COORDINATOR if another broker may have become the leader before this call.
     pub(super) async fn confirm(&self) -> Result<(), KafkaError> {
+        // The controller moves the partitions of a hung directory while the broker keeps its lease, and their replicas
+        // learn of that only when the disk responds again.
+        if self.replicas.directories().is_out_of_service(&self.replica) {
+            return self.possible_successors().filter(Vec::is_empty).map(drop).ok_or(KafkaError::NotCoordinator);
+        }
         if self.lease.is_some() && self.lease == self.metadata.lease() {
             return Ok(());
         }

@@ -7,8 +7,9 @@
 //!
 //! Invariants
 //! - A gap alone is not a loss, because compaction leaves gaps.
-//! - In a compacted log, only a segment of the former size ends a remembered loss. Any other one is from before a
-//!   compaction, or from another replica, and may hold deleted keys and aborted records.
+//! - In a compacted log, only a segment of the former size ends a remembered loss, and a larger one than the manifest
+//!   lists begins one. It is from before a compaction, or from another replica, and may hold deleted keys and aborted
+//!   records.
 
 use super::gaps::{GapAfter, StoredGaps};
 use super::lost_offsets::LostOffsets;
@@ -125,11 +126,15 @@ impl<'a> Suspicion<'a> {
         let Listing { segments: listed, mut wanted, lost, deleted, in_sync, .. } = std::mem::take(&mut self.listing);
         self.manifest.in_sync = in_sync;
         self.manifest.deleted = deleted;
-        if self.context.config.compact && !self.is_swapping {
+        let checks_versions = self.context.config.compact && !self.is_swapping;
+        if checks_versions {
             let is_back = |base: i64| wanted.iter().any(|it| it.base_offset == base && size_at(base) == Some(it.size));
-            for ListedSegment { offsets, .. } in wanted.iter().filter(|it| !is_back(it.base_offset)) {
+            for segment in wanted.iter().filter(|it| !is_back(it.base_offset)) {
                 for lost in &lost {
-                    self.unfilled.add(lost.start.max(offsets.start)..lost.end.min(offsets.end));
+                    self.unfilled.add(lost.start.max(segment.offsets.start)..lost.end.min(segment.offsets.end));
+                }
+                if let Some(size) = size_at(segment.base_offset).filter(|size| *size > segment.size) {
+                    self.log_outdated(segment, size);
                 }
             }
         }
@@ -143,6 +148,14 @@ impl<'a> Suspicion<'a> {
             let is_short = |size: u64| size < segment.size && self.is_short_segment_a_loss(segment.offsets.end);
             if size_at(segment.base_offset).is_none_or(is_short) {
                 self.add(segment.offsets.clone());
+                wanted.push(segment);
+            } else if let Some(size) = size_at(segment.base_offset).filter(|size| *size > segment.size)
+                // After a crash, the manifest may be older than the segment.
+                && checks_versions
+                && self.context.params.clean_shutdown
+            {
+                self.log_outdated(&segment, size);
+                self.unfilled.add(segment.offsets.clone());
                 wanted.push(segment);
             }
         }
@@ -164,6 +177,18 @@ impl<'a> Suspicion<'a> {
             }
         }
         Ok(())
+    }
+
+    fn log_outdated(&self, listed: &ListedSegment, size: u64) {
+        tracing::warn!(
+            "[LogLoader partition={}] {} has {size} bytes instead of {}, so it is a copy from before a compaction, and may \
+             hold deleted keys and aborted records. Its offsets count as lost until another replica repairs them, or you \
+             put back the right file. If there is neither, and you want this copy served anyway, stop the node and delete {}.",
+            self.context.label,
+            file_name(listed.base_offset, LOG_SUFFIX),
+            listed.size,
+            self.context.files.path(MANIFEST).display()
+        );
     }
 
     /// Checks a segment against its offset index before the index is rebuilt. The old index may be the only sign that

@@ -212,8 +212,8 @@ fn startup_detects_a_missing_or_short_segment_and_remembers_it_until_it_is_resto
     }
 }
 
-#[test]
-fn a_segment_from_before_a_compaction_does_not_end_a_loss() {
+/// Returns a compacted log, and its first segment before and after the compaction.
+fn compacted_after_a_backup() -> (World, Vec<u8>, Vec<u8>) {
     let mut world = World::new(compacted());
     for key in ["overwritten", "kept"] {
         world.put(key);
@@ -227,6 +227,25 @@ fn a_segment_from_before_a_compaction_does_not_end_a_loss() {
     assert!(world.compact());
     let current = world.disk.read(&path(0, ".log")).unwrap();
     world.put("last");
+    (world, outdated, current)
+}
+
+#[test]
+fn a_segment_from_before_a_compaction_is_a_loss_until_the_manifest_is_deleted() {
+    let (world, outdated, _) = compacted_after_a_backup();
+    let mut world = world.restart(true, |disk| disk.write_atomically(&path(0, ".log"), &outdated).unwrap());
+    for _ in 0..2 {
+        assert!(world.log.lost().overlaps(0..1));
+        world = world.restart(true, |_| {});
+    }
+    let mut world = world.restart(true, |disk| disk.remove_file(&Path::new(DIR).join(MANIFEST)).unwrap());
+    assert!(world.log.lost().is_empty(), "{}", world.log.lost());
+    assert_eq!(offsets_of(&mut world.log), [0, 1, 2, 3]);
+}
+
+#[test]
+fn a_segment_from_before_a_compaction_does_not_end_a_loss() {
+    let (world, outdated, current) = compacted_after_a_backup();
     let mut world = world.restart(true, |disk| remove(disk, 0, ALL_FILES));
     let lost = world.log.lost().clone();
     assert!(lost.overlaps(0..1));
