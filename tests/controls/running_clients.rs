@@ -3,7 +3,7 @@
 use super::*;
 use crate::client::Client;
 use crate::consumer_groups::{beat, joining, standing};
-use crate::groups::{commit, commit_request, fetch_offsets, heartbeat, stable};
+use crate::groups::{commit, commit_request, fetch_offsets, heartbeat, join_request, stable, sync_request};
 use crate::transactions::Producer;
 use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use kafka_protocol::messages::*;
@@ -162,6 +162,58 @@ fn a_member_gets_no_record_until_it_is_notified_and_its_group_gets_offsets() {
     });
     assert_eq!(fetch_offsets(&mut client, "g", "t", None), [(0, 1, String::new(), 0), (1, 0, String::new(), 0)]);
     assert_eq!(read(&mut client, "t", 1), [(1, "new".to_owned())]);
+}
+
+/// A reset stops waiting for a silent member after this time, which a very slow machine may take for a test's steps.
+const HEARTBEAT_TIME_MAX: std::time::Duration = std::time::Duration::from_secs(7);
+
+#[test]
+fn a_consumer_group_assigns_restored_partitions_when_all_members_are_back() {
+    let node = Controlled::with(&["group.consumer.assignment.interval.ms=0"]);
+    let mut client = node.broker.connect();
+    create(&mut client, "t", 1, &[]);
+    produce(&mut client, "t", batch(&["restored"]));
+    node.control("snapshots", json!({ "name": "s" }));
+    find_coordinator(&mut client, "g");
+    assert_eq!(standing(&mut client, &joining("g", "a")).1, Some(vec![0]));
+    let (epoch, _) = standing(&mut client, &joining("g", "b"));
+    let begin = std::time::Instant::now();
+    std::thread::scope(|scope| {
+        let reset = scope.spawn(|| node.control("reset", json!({ "snapshot": "s" })));
+        wait_for("the reset", || client.call(&beat("g", "b", epoch), 1).error_code != 0);
+        let (epoch, alone) = standing(&mut client, &joining("g", "a"));
+        assert!(alone == Some(Vec::new()) || begin.elapsed() >= HEARTBEAT_TIME_MAX, "{alone:?}");
+        let (_, second) = standing(&mut client, &joining("g", "b"));
+        let (_, first) = standing(&mut client, &beat("g", "a", epoch));
+        assert_eq!([first.or(alone), second].map(Option::unwrap_or_default).concat(), [0]);
+        wait_for("the end of the reset", || {
+            read(&mut client, "t", 1);
+            reset.is_finished()
+        });
+    });
+}
+
+#[test]
+fn a_classic_group_forms_its_first_generation_when_all_members_are_back() {
+    let node = Controlled::with(&[]);
+    let (mut a, mut b) = (node.broker.connect(), node.broker.connect());
+    let join = |member: &str| join_request("g", member, &["range"]);
+    let (old, _) = stable(&mut a, "g");
+    b.send(&join(""), 3);
+    wait_for("a rebalance", || heartbeat(&mut a, "g", &old, 1) == REBALANCE_IN_PROGRESS);
+    assert_eq!([a.call(&join(&old), 3).generation_id, b.receive::<JoinGroupRequest>(3).generation_id], [2, 2]);
+    let begin = std::time::Instant::now();
+    std::thread::scope(|scope| {
+        scope.spawn(|| node.control("reset", json!({})));
+        wait_for("the reset", || heartbeat(&mut a, "g", &old, 2) == UNKNOWN_MEMBER_ID);
+        a.send(&join(""), 3);
+        let describe = DescribeGroupsRequest::default().with_groups(vec![group("g")]);
+        wait_for("the first member", || b.call(&describe, 5).groups[0].members.len() == 1);
+        b.send(&join(""), 3);
+        let leader = a.receive::<JoinGroupRequest>(3);
+        assert!(leader.members.len() == 2 || begin.elapsed() >= HEARTBEAT_TIME_MAX, "{leader:?}");
+        a.call(&sync_request("g", &leader.member_id, leader.generation_id, &[]), 5);
+    });
 }
 
 fn is_paused(node: &Controlled) -> bool {

@@ -34,6 +34,7 @@ class Application:
     def __init__(self, broker: stage.Broker, program: Program) -> None:
         self.broker = broker
         broker.tool(f"kafka-topics --create --topic {TOPIC} --partitions {PARTITIONS}")
+        broker.wait_for_topic(TOPIC)
         client = partial(Client, program, bootstrap=broker.bootstrap)
         self.producers = [client("producer", transactional_id=name) for name in (None, "teller")]
         self.rounds = itertools.count()
@@ -49,6 +50,11 @@ class Application:
             # The `earliest` groups have one member, because a second member's join could redeliver records, as on any
             # broker.
             count = 2 if start == "latest" else 1
+            if count > 1:
+                # On any broker, librdkafka keeps fetching a partition that is revoked while it looks up the offset.
+                # With these offsets the members' first join needs no lookup. No snapshot has them, so a restore does.
+                offsets = f"--reset-offsets --to-latest --topic {TOPIC} --execute"
+                self.broker.tool(f"kafka-consumer-groups --group {group} {offsets}")
             self.groups[group] = [self.listener(group=group, protocol=protocol, start=start) for _ in range(count)]
             self.expected[group] = Counter()
         for group, members in self.groups.items():

@@ -8,7 +8,8 @@
 //! - [`modern`]: the code that these three kinds share.
 //! - `classic`: groups whose leader assigns.
 //!
-//! All of them use the plain data of [`api`], `config`, `events`, [`meters`], [`records`] and `types`.
+//! All of them use the plain data of [`api`], `config`, `events`, `expected_members`, [`meters`], [`records`] and
+//! `types`.
 //!
 //! Invariants
 //! - Offsets, and the existence of groups, change only by replaying records. Pure reads see them at the high watermark.
@@ -24,6 +25,7 @@ mod classic;
 mod config;
 pub mod consumer;
 mod events;
+mod expected_members;
 pub mod meters;
 pub mod modern;
 pub mod offsets;
@@ -41,6 +43,8 @@ pub use api::{GroupRequest, GroupResponse, Requester};
 pub use classic::{CONSUMER_PROTOCOL_TYPE, ClassicGroup, ClassicGroupMember, ClassicGroupState};
 pub use config::GroupConfig;
 pub use events::{AppendCompletion, Deadline, TimerKey, TimerTask};
+#[doc(hidden)]
+pub use expected_members::ExpectedMembers;
 pub use records::CoordinatorRecord;
 pub use shard::GroupCoordinator;
 pub use types::{GroupState, GroupType};

@@ -24,7 +24,9 @@ use ottla_coordinator::group::meters::{GroupCounts, GroupMeters, Progress};
 use ottla_coordinator::group::modern::{Bounded, MembershipConfig, Partitions, Undescribed};
 use ottla_coordinator::group::share::ShareConfig;
 use ottla_coordinator::group::streams::{StreamsConfig, StreamsGroup};
-use ottla_coordinator::group::{GroupConfig, GroupCoordinator, GroupRequest, GroupResponse, GroupType};
+use ottla_coordinator::group::{
+    ExpectedMembers, GroupConfig, GroupCoordinator, GroupRequest, GroupResponse, GroupType,
+};
 use ottla_coordinator::runtime::{STEPS_LARGE, StateMachine};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::features::{GROUP_VERSION, STREAMS_VERSION};
@@ -43,6 +45,7 @@ const MATCHINGS_MAX: usize = 1024;
 pub struct GroupKind {
     config: GroupConfig,
     strictness: Strictness,
+    expected_members: Arc<ExpectedMembers>,
     /// The connections to the leaders of the partitions of share groups.
     pub(super) brokers: Brokers,
     /// Whether `consumer` is among `group.coordinator.rebalance.protocols`.
@@ -62,7 +65,9 @@ impl Kind for GroupKind {
     const TOPIC: &'static str = CONSUMER_OFFSETS_TOPIC;
 
     fn machine(&self, _: i32, image: &Arc<MetadataImage>) -> GroupCoordinator {
-        let mut machine = GroupCoordinator::new(self.config.clone()).with_strictness(self.strictness);
+        let mut machine = GroupCoordinator::new(self.config.clone())
+            .with_strictness(self.strictness)
+            .with_expected_members(Arc::clone(&self.expected_members));
         machine.on_metadata(image);
         machine
     }
@@ -85,6 +90,7 @@ impl GroupCoordinators {
         let kind = GroupKind {
             config: group_config(config),
             strictness: config.strictness(),
+            expected_members: Arc::default(),
             brokers: Brokers::new(config, &host, format!("broker-{}-end-offsets", config.node_id)),
             has_consumer_protocol: protocols.iter().any(|name| name.eq_ignore_ascii_case(GroupType::Consumer.name())),
             has_streams_protocol: protocols.iter().any(|name| name.eq_ignore_ascii_case(GroupType::Streams.name())),
@@ -93,6 +99,11 @@ impl GroupCoordinators {
             large_answers: Semaphore::new(crate::limits::long_computations_max()),
         };
         Shards::of(kind, host, log, rng)
+    }
+
+    #[doc(hidden)]
+    pub fn expected_members(&self) -> &ExpectedMembers {
+        &self.kind.expected_members
     }
 
     /// Whether configuration and `group.version` allow consumer groups.

@@ -71,6 +71,7 @@ pub enum ResetStep {
     TakeHasLeftLogs,
     StartAt { offsets: Vec<(String, i32, i64)> },
     Commit { group: String, offsets: Vec<(String, i32, i64)> },
+    ExpectMembers { counts: BTreeMap<String, usize> },
     ShowErrors,
     TakeFetched,
     Resume,

@@ -111,9 +111,13 @@ pub async fn run_locally(node: &Arc<Node>, state: &Controls, step: ResetStep) ->
         ResetStep::TakeHasLeftLogs => return Ok(json!(node.replicas.take_has_left_logs())),
         ResetStep::StartAt { offsets } => kept::start_locally(node, offsets).await?,
         ResetStep::Commit { group, offsets } => starts::set_locally(node, state, group, &offsets).await?,
+        ResetStep::ExpectMembers { counts } => members::expect_locally(node, state, counts),
         ResetStep::ShowErrors => state.consumers.show_errors(),
         ResetStep::TakeFetched => return Ok(json!(state.consumers.take_fetched())),
-        ResetStep::Resume => state.consumers.resume(),
+        ResetStep::Resume => {
+            node.groups.expected_members().set(Default::default());
+            state.consumers.resume();
+        }
     }
     Ok(Value::Null)
 }

@@ -9,7 +9,7 @@
 
 use super::group::{ClassicGroup, ClassicGroupState};
 use crate::group::api::{JoinGroupResponse, SyncGroupResponse};
-use crate::group::{AppendCompletion, GroupConfig, GroupCx, GroupResponse, TimerKey, TimerTask};
+use crate::group::{AppendCompletion, ExpectedMembers, GroupConfig, GroupCx, GroupResponse, TimerKey, TimerTask};
 use crate::memory::Held;
 use crate::runtime::{Replay, RequestToken};
 use bytes::Bytes;
@@ -18,12 +18,15 @@ use std::sync::Arc;
 
 /// The least duration of a join phase that is repeated because no member joined. A client's rebalance timeout may be 0.
 const RETRY_JOIN_MS_MIN: u64 = 100;
+/// How often a group in its initial delay checks for the members that a reset expects.
+const EXPECTED_MEMBERS_CHECK_MS: u64 = 20;
 
 /// The context of an operation on a group.
 #[derive(Debug)]
 pub struct Env<'a, 'b> {
     pub cx: &'a mut GroupCx<'b>,
     pub config: &'a GroupConfig,
+    pub(crate) expected: &'a ExpectedMembers,
 }
 
 impl Env<'_, '_> {
@@ -95,12 +98,15 @@ impl ClassicGroup {
         }
     }
 
-    /// Ends the initial delay, or extends it if a member has joined meanwhile and there is time left.
+    /// Ends the initial delay, or extends it if there is time left, and a member has joined meanwhile or is expected.
     pub(crate) fn on_initial_delay(&mut self, delay_ms: u64, remaining_ms: u64, env: &mut Env<'_, '_>) {
         if self.new_member_added && remaining_ms != 0 {
             self.new_member_added = false;
             let next_delay_ms = env.config.initial_rebalance_delay_ms.min(remaining_ms);
             self.schedule_initial_delay(next_delay_ms, remaining_ms.saturating_sub(delay_ms), env);
+        } else if remaining_ms != 0 && env.expected.are_missing(&self.group_id, self.members.len()) {
+            let next_delay_ms = EXPECTED_MEMBERS_CHECK_MS.min(remaining_ms);
+            self.schedule_initial_delay(next_delay_ms, remaining_ms - next_delay_ms, env);
         } else {
             self.complete_join(env);
         }

@@ -138,6 +138,10 @@ impl ConsumerResult<'_> {
     }
 
     pub(super) fn update_target_assignment(&mut self) {
+        let group = &self.group;
+        if group.assignment_epoch < group.epoch && self.expected.are_missing(&group.id, group.members.len()) {
+            return;
+        }
         let assignor = self.group.assignor(&self.config.consumer);
         self.maybe_update_target_assignment(Some(assignor.name()), |result| {
             let group = &result.group;

@@ -8,7 +8,8 @@ use super::{
 };
 use crate::entries::Entries;
 use crate::group::{
-    AppendCompletion, ClassicGroup, CoordinatorRecord, Deadline, FULL_CHECK_MEMBERS_MAX, GroupConfig, GroupCx, classic,
+    AppendCompletion, ClassicGroup, CoordinatorRecord, Deadline, ExpectedMembers, FULL_CHECK_MEMBERS_MAX, GroupConfig,
+    GroupCx, classic,
 };
 use crate::memory::Held;
 use crate::runtime::Replay;
@@ -24,6 +25,7 @@ pub struct Env<'a, 'b> {
     pub cx: &'a mut GroupCx<'b>,
     pub config: &'a GroupConfig,
     pub(crate) strictness: Strictness,
+    pub(crate) expected: &'a ExpectedMembers,
     pub topics: &'a Topics,
     /// Set to the group's id if the operation computes a target assignment, so that its duration can be noted.
     pub last_assigned: &'a mut Option<Arc<str>>,
@@ -32,7 +34,7 @@ pub struct Env<'a, 'b> {
 impl<'b> Env<'_, 'b> {
     /// Returns the part of this context that an operation on a classic group needs.
     pub fn classic(&mut self) -> classic::Env<'_, 'b> {
-        classic::Env { cx: self.cx, config: self.config }
+        classic::Env { cx: self.cx, config: self.config, expected: self.expected }
     }
 
     pub fn deadlines(&mut self) -> Deadlines<'_> {
@@ -85,14 +87,16 @@ pub struct CoordinatorResult<'a, K: GroupKind> {
     pub(crate) completion: Option<AppendCompletion>,
     pub(crate) config: &'a GroupConfig,
     pub(crate) strictness: Strictness,
+    pub(crate) expected: &'a ExpectedMembers,
     pub(crate) topics: &'a Topics,
     pub(crate) now: Now,
 }
 
 impl<'a, K: GroupKind> CoordinatorResult<'a, K> {
     pub(crate) fn new(group: ModernGroup<K>, env: &Env<'a, '_>) -> Self {
-        let Env { config, strictness, topics, .. } = *env;
-        CoordinatorResult { group, records: Vec::new(), completion: None, config, strictness, topics, now: env.cx.now }
+        let Env { config, strictness, expected, topics, .. } = *env;
+        let now = env.cx.now;
+        CoordinatorResult { group, records: Vec::new(), completion: None, config, strictness, expected, topics, now }
     }
 
     /// Begins an operation on a group that must exist.

@@ -19,7 +19,7 @@ use super::modern::{Env, Existing, Topics};
 use super::offsets::{OffsetMetadataManager, OffsetStore};
 use super::registry::{Group, GroupRegistry, Registered, match_group};
 use super::streams::Streams;
-use super::{AppendCompletion, CoordinatorRecord, GroupConfig, GroupCx, TimerKey, TimerTask};
+use super::{AppendCompletion, CoordinatorRecord, ExpectedMembers, GroupConfig, GroupCx, TimerKey, TimerTask};
 use crate::runtime::{ReplayEnv, RequestToken, StateMachine, TransactionResult, WriteFailure, operation_error};
 use ottla_base::clock::Now;
 use ottla_base::errors::{ApiError, KafkaError};
@@ -36,6 +36,7 @@ const FENCE_RETRY_MS: u64 = 500;
 pub struct GroupCoordinator {
     config: GroupConfig,
     strictness: Strictness,
+    expected: Arc<ExpectedMembers>,
     pub(super) groups: GroupRegistry,
     offsets: OffsetStore,
     topics: Topics,
@@ -51,6 +52,7 @@ impl GroupCoordinator {
         GroupCoordinator {
             config,
             strictness: Strictness::default(),
+            expected: Arc::default(),
             groups: GroupRegistry::default(),
             offsets: OffsetStore::default(),
             topics: Topics::default(),
@@ -64,6 +66,11 @@ impl GroupCoordinator {
         GroupCoordinator { strictness, ..self }
     }
 
+    #[doc(hidden)]
+    pub fn with_expected_members(self, expected: Arc<ExpectedMembers>) -> GroupCoordinator {
+        GroupCoordinator { expected, ..self }
+    }
+
     /// Applies changed settings. Timers that are set keep their deadlines.
     pub fn set_config(&mut self, config: GroupConfig) {
         self.config = config;
@@ -75,8 +82,8 @@ impl GroupCoordinator {
 
     /// Borrows the groups and an operation's context at the same time.
     fn split<'a, 'b>(&'a mut self, cx: &'a mut GroupCx<'b>) -> (&'a mut GroupRegistry, Env<'a, 'b>) {
-        let GroupCoordinator { config, strictness, groups, topics, last_assigned, .. } = self;
-        (groups, Env { cx, config, strictness: *strictness, topics, last_assigned })
+        let GroupCoordinator { config, strictness, expected, groups, topics, last_assigned, .. } = self;
+        (groups, Env { cx, config, strictness: *strictness, expected, topics, last_assigned })
     }
 
     /// Looks up `group_id` for an operation of the kind `K`, and returns the operation's context too.
@@ -97,7 +104,7 @@ impl GroupCoordinator {
         operation: impl FnOnce(&mut ClassicGroup, &mut classic::Env<'_, '_>),
     ) {
         if let Some(Group::Classic(group)) = self.groups.latest_mut(group_id) {
-            group.checked(&mut classic::Env { cx, config: &self.config }, operation);
+            group.checked(&mut classic::Env { cx, config: &self.config, expected: &self.expected }, operation);
         }
     }
 }

@@ -4,6 +4,7 @@
 //! return nothing until every member has been notified. A member then rejoins and looks up its position, and with
 //! `auto.offset.reset=latest` it would skip the first new records. To prevent that, the reset commits an offset in each
 //! empty partition, where `earliest` and `latest` agree. For other partitions, it waits until the member fetches.
+//! Such a group assigns its partitions only once, when all its members have rejoined.
 //!
 //! A disconnected member is not waited for. One that uses `latest` and is not polled during a restore gets its
 //! position at its next poll, unless the snapshot has its offsets.
@@ -16,6 +17,7 @@ use crate::http::controls::support::retry;
 use crate::http::{Answer, Refusal};
 use crate::node::Node;
 use crate::node::consumers::Fetched;
+use crate::node::controls::Controls;
 use crate::server::admin_client::alive_brokers;
 use crate::server::admin_client::offsets::{self, Group, OffsetSpec, Partition};
 use crate::time::{self, Instant};
@@ -23,6 +25,7 @@ use ottla_base::errors::KafkaError;
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::requests::CreatableTopic;
+use ottla_net::task::boxed;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -111,6 +114,7 @@ impl RunningGroups {
     }
 
     /// Commits the start of each empty partition in which a group has no offset. A missing topic will start at 0.
+    /// The groups that have to look up offsets then wait for all their members.
     pub async fn commit_starts(&mut self, nodes: &mut Nodes) -> Answer<()> {
         if self.groups.is_empty() {
             return Ok(());
@@ -143,7 +147,9 @@ impl RunningGroups {
                 nodes.one(coordinator, Step::Reset(step)).await?;
             }
         }
-        Ok(())
+        let counts =
+            self.groups.iter().filter(|it| it.must_fetch).map(|it| (it.group.name.clone(), it.member_ids.len()));
+        nodes.all(Step::Reset(ResetStep::ExpectMembers { counts: counts.collect() })).await.map(drop)
     }
 
     /// Waits until the members have their new positions, and then resumes fetches. Precondition: `Step::Release` has
@@ -160,6 +166,7 @@ impl RunningGroups {
         self.wait_until_notified(nodes).await?;
         let has_rejoined = |running: &RunningGroup, now: &GroupState| now.members.len() >= running.member_ids.len();
         self.wait_for(nodes, REACTION_TIME_MAX, has_rejoined).await;
+        nodes.all(Step::Reset(ResetStep::ExpectMembers { counts: BTreeMap::new() })).await?;
         let is_settled = |_: &RunningGroup, now: &GroupState| now.members.is_empty() || now.is_stable;
         let present = self.wait_for(nodes, REBALANCE_TIME_MAX, is_settled).await;
         if self.groups.iter().any(|running| running.must_fetch) {
@@ -284,6 +291,16 @@ impl RunningGroups {
 struct GroupState {
     is_stable: bool,
     members: Vec<Member>,
+}
+
+/// Makes groups wait for their members. The wait also ends by itself, in case the node that runs the reset has died.
+pub fn expect_locally(node: &Arc<Node>, state: &Controls, counts: BTreeMap<String, usize>) {
+    node.groups.expected_members().set(counts);
+    let node = Arc::clone(node);
+    state.consumers.tasks.lock().spawn(boxed(async move {
+        time::sleep(HEARTBEAT_TIME_MAX + REACTION_TIME_MAX).await;
+        node.groups.expected_members().set(BTreeMap::new());
+    }));
 }
 
 /// Runs a step that returns a list, and joins the lists of all nodes.
