@@ -3,7 +3,8 @@
 //!
 //! Such a group assigns no partitions until its members are back. Otherwise the first one would get all partitions, and
 //! lose some while it looks up their offsets. librdkafka then restarts the fetcher of the revoked partition
-//! (`rd_kafka_toppar_handle_Offset`), so two members deliver its records.
+//! (`rd_kafka_toppar_handle_Offset`). The reset would take that fetcher for a member that has its position, and the
+//! client can deliver the fetched records when it next gets the partition.
 
 use ottla_base::sync::Mutex;
 use std::collections::BTreeMap;
