@@ -17,7 +17,7 @@ from pathlib import Path
 from . import cache, cluster, mixed, nodes, oracles, summary, tools, workspace
 
 # Commits that count as releases.
-RELEASES = ["a032c6e", "18550c9", "aee1a35", "734412a6", "2d055a2b", "76a217ae"]
+RELEASES = ["a032c6e", "18550c9", "aee1a35", "734412a6", "2d055a2b", "76a217ae", "e119305c"]
 WITHOUT_TRANSACTIONS = {"a032c6e"}
 # They have the feature levels of Kafka 4.3 at most.
 WITH_FORMER_LEVELS = {"a032c6e"}

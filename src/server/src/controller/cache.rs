@@ -70,7 +70,7 @@ impl MetadataCache {
 
     /// Returns the number of the broker's [lease](ottla_replication::lease), or `None` if the image may name this
     /// broker as the leader of partitions that it has lost. The number changes after any time without a lease.
-    pub(crate) fn lease(&self) -> Option<u64> {
+    pub fn lease(&self) -> Option<u64> {
         self.lease.load().as_deref().filter(|(_, end)| Instant::now() < *end).map(|(number, _)| *number)
     }
 

@@ -232,20 +232,20 @@ fn compacted_after_a_backup() -> (World, Vec<u8>, Vec<u8>) {
 
 #[test]
 fn a_segment_from_before_a_compaction_is_a_loss_until_the_manifest_is_deleted() {
-    let (world, outdated, _) = compacted_after_a_backup();
+    let (mut world, outdated, _) = compacted_after_a_backup();
     let mut world = world.restart(true, |disk| disk.write_atomically(&path(0, ".log"), &outdated).unwrap());
     for _ in 0..2 {
         assert!(world.log.lost().overlaps(0..1));
         world = world.restart(true, |_| {});
     }
-    let mut world = world.restart(true, |disk| disk.remove_file(&Path::new(DIR).join(MANIFEST)).unwrap());
+    let mut world = world.restart(true, remove_manifest);
     assert!(world.log.lost().is_empty(), "{}", world.log.lost());
-    assert_eq!(offsets_of(&mut world.log), [0, 1, 2, 3]);
+    assert_eq!(world.consume(0), (vec![0, 1, 2, 3], None));
 }
 
 #[test]
 fn a_segment_from_before_a_compaction_does_not_end_a_loss() {
-    let (world, outdated, current) = compacted_after_a_backup();
+    let (mut world, outdated, current) = compacted_after_a_backup();
     let mut world = world.restart(true, |disk| remove(disk, 0, ALL_FILES));
     let lost = world.log.lost().clone();
     assert!(lost.overlaps(0..1));
