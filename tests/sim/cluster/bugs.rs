@@ -166,8 +166,8 @@ impl Bug {
         (Bug::WaitsForSilentController, 0),
         (Bug::LeadsWhileHeldUp, 4),
         (Bug::FollowsEmptyQuorum, 1488),
-        (Bug::OffsetsInherited, 16),
-        (Bug::WaitsForSilentLeader, 1015),
+        (Bug::OffsetsInherited, 46),
+        (Bug::WaitsForSilentLeader, 450),
         (Bug::FullForGood, 5),
         (Bug::FullUntold, 3),
         (Bug::OpenedOnce, 1175),
@@ -203,12 +203,12 @@ impl Bug {
 
     /// The bugs of the corruption workload, each with a seed that finds it.
     const OF_DAMAGE: [(Bug, u64); 17] = [
-        (Bug::RetriesAtOnce, 1613),
+        (Bug::RetriesAtOnce, 68),
         (Bug::LogsUnreported, 0),
         (Bug::ShortLogUntold, 87),
         (Bug::LossForgotten, 1),
         (Bug::FollowerExpires, 2),
-        (Bug::DamagedLeaderStays, 1613),
+        (Bug::DamagedLeaderStays, 208),
         (Bug::FollowerGivesWay, 7077),
         (Bug::ResentUnchecked, 0),
         (Bug::StaleFollowerAppends, 19),
@@ -227,8 +227,8 @@ impl Bug {
         (Bug::EveryGapSuspected, "has removed no tombstone", 0),
         (Bug::DeletionsNotHeld, "removes the deletion", 1),
         (Bug::StaleFollowerAppends, "for the key that was last written", 1),
-        (Bug::InSyncForgotten, "cannot have more", 1),
-        (Bug::RecoveryPointAhead, "has lost its end", 0),
+        (Bug::InSyncForgotten, "cannot have more", 0),
+        (Bug::RecoveryPointAhead, "has lost its end", 1),
     ];
 
     /// The bugs of a workload, each with the words that its failure must contain, if any, and its seed.
