@@ -13,7 +13,9 @@ import time
 from collections.abc import Callable
 from functools import partial
 
-from compat import clients, nodes, summary
+from compat import clients, summary
+from compat.harness import Cluster
+from compat.nodes import CLUSTER_SETTINGS
 from compat.support.client_process import ClientProcess
 from compat.waiting import StepFailed, Timeout
 
@@ -25,7 +27,7 @@ NAMES = ["copier-1", "copier-2", "copier-3"]
 
 
 class Copier:
-    def __init__(self, cluster: nodes.Cluster, name: str, stack: contextlib.ExitStack) -> None:
+    def __init__(self, cluster: Cluster, name: str, stack: contextlib.ExitStack) -> None:
         self.cluster, self.name, self.stack = cluster, name, stack
         self.hangs = 0
         self.start()
@@ -58,25 +60,25 @@ class Copier:
         return bool(before) and f"Sending TERMINATE to {before.split()[-1]}" in after
 
 
-def restart_in_turn(cluster: nodes.Cluster, _: int) -> None:
+def restart_in_turn(cluster: Cluster, _: int) -> None:
     for node in cluster.nodes:
         node.stop()
         node.start()
 
 
-def kill_one(cluster: nodes.Cluster, number: int) -> None:
+def kill_one(cluster: Cluster, number: int) -> None:
     node = cluster.nodes[number % len(cluster.nodes)]
     node.kill()
     node.start()
 
 
-def kill_all(cluster: nodes.Cluster, _: int) -> None:
+def kill_all(cluster: Cluster, _: int) -> None:
     for node in cluster.nodes:
         node.kill()
-    nodes.together(*(node.start for node in cluster.nodes))
+    cluster.start(*cluster.nodes)
 
 
-RESTARTS: dict[str, Callable[[nodes.Cluster, int], None]] = {
+RESTARTS: dict[str, Callable[[Cluster, int], None]] = {
     "a rolling restart": restart_in_turn,
     "kill -9 of one node": kill_one,
     "kill -9 of all nodes": kill_all,
@@ -86,7 +88,7 @@ RESTARTS: dict[str, Callable[[nodes.Cluster, int], None]] = {
 def main(target: str) -> int:
     report = summary.Report("transactions")
     rounds = int(os.environ.get("OTTLA_ROUNDS", len(RESTARTS)))
-    with nodes.Cluster(target) as cluster, contextlib.ExitStack() as stack:
+    with Cluster([target] * 3, [], CLUSTER_SETTINGS) as cluster, contextlib.ExitStack() as stack:
         print(f"{target}, in {cluster.directory}", flush=True)
         copiers = [Copier(cluster, name, stack) for name in NAMES]
         wait_for_commits(copiers)
