@@ -171,7 +171,6 @@ pub trait Storage: Send + Sync + Debug {
     }
 
     /// Gives a file a second name. Only the storage that [`Storage::open_dir`] returns supports this.
-    #[doc(hidden)]
     fn hard_link(&self, _from: &Path, _to: &Path) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }

@@ -58,7 +58,7 @@ pub fn run(command: &str, arguments: &[String]) -> ExitCode {
 
 /// Returns the words for Kafka's parser, and the values of `--override`, which only `ottla format` has.
 ///
-/// That parser requires the file and the cluster id. Where `ottla format` does not, an empty value stands for a
+/// Kafka's parser requires the file and the cluster id. Where `ottla format` does not, an empty value stands for a
 /// missing option, and a given one follows it and so takes precedence.
 fn with_own_options(command: &str, arguments: &[String]) -> (Vec<String>, Vec<String>) {
     let (mut words, mut overrides) = (vec![command.to_owned()], Vec::new());

@@ -29,7 +29,6 @@ pub mod notes;
 pub mod partition;
 pub mod quota;
 pub mod registration;
-#[doc(hidden)]
 pub mod removals;
 pub mod requests;
 pub mod snapshot;

@@ -47,7 +47,6 @@ impl Removal {
 
 impl MetadataImage {
     /// Returns the removals that were replayed between the previous published image and this one, in their order.
-    #[doc(hidden)]
     pub fn removals(&self) -> impl Iterator<Item = &Removal> {
         self.removals.iter()
     }

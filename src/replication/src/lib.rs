@@ -10,7 +10,6 @@
 pub mod broker_lifecycle;
 mod compat;
 pub mod fetch_session;
-#[doc(hidden)]
 pub mod lease;
 pub mod partition;
 pub mod presence;

@@ -226,7 +226,6 @@ impl SimStorage {
     }
 
     /// Makes all that exists a lower layer of an overlayfs, as `docker commit` does. Its directories cannot be renamed.
-    #[doc(hidden)]
     pub fn commit_layer(&self) {
         let mut disk = self.lock();
         disk.nodes.values_mut().for_each(Node::sync);

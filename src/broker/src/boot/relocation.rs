@@ -25,7 +25,7 @@ pub enum Error {
 
 pub(super) struct Relocation<'a> {
     pub from: &'a Path,
-    /// It must be missing or empty.
+    /// The destination, which must be missing or empty.
     pub to: &'a Path,
 }
 

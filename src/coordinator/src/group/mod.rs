@@ -43,7 +43,6 @@ pub use api::{GroupRequest, GroupResponse, Requester};
 pub use classic::{CONSUMER_PROTOCOL_TYPE, ClassicGroup, ClassicGroupMember, ClassicGroupState};
 pub use config::GroupConfig;
 pub use events::{AppendCompletion, Deadline, TimerKey, TimerTask};
-#[doc(hidden)]
 pub use expected_members::ExpectedMembers;
 pub use records::CoordinatorRecord;
 pub use shard::GroupCoordinator;

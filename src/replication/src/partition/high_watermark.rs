@@ -37,7 +37,6 @@ impl<P, F: FetchWait> Partition<P, F> {
     }
 
     /// Lets any fetch of `broker` count as sent after its removal from the ISR, for simulations that plant a bug.
-    #[doc(hidden)]
     pub fn forget_isr_removal(&mut self, broker: i32) {
         if let Role::Leader(leader) = &mut self.role {
             leader.followers.entry(broker).and_modify(|follower| follower.leader_end_at_removal = -1);

@@ -75,7 +75,6 @@ impl MetadataCache {
     }
 
     /// Sets the end of the lease. Only the task that sends heartbeats calls this.
-    #[doc(hidden)]
     pub fn set_lease_end(&self, end: Instant) {
         let number = self.lease().unwrap_or_else(|| self.lease.load().as_deref().map_or(0, |(last, _)| last + 1));
         self.lease.store(Some(Arc::new((number, end))));

@@ -101,7 +101,6 @@ impl GroupCoordinators {
         Shards::of(kind, host, log, rng)
     }
 
-    #[doc(hidden)]
     pub fn expected_members(&self) -> &ExpectedMembers {
         &self.kind.expected_members
     }

@@ -19,7 +19,6 @@ pub mod duplicates;
 pub mod failed;
 pub mod found;
 pub mod recreated;
-#[doc(hidden)]
 pub mod removed;
 pub mod stop;
 pub mod strays;

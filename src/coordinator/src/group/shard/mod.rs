@@ -66,7 +66,6 @@ impl GroupCoordinator {
         GroupCoordinator { strictness, ..self }
     }
 
-    #[doc(hidden)]
     pub fn with_expected_members(self, expected: Arc<ExpectedMembers>) -> GroupCoordinator {
         GroupCoordinator { expected, ..self }
     }

@@ -146,7 +146,6 @@ impl ReplicaManager {
 
     /// Deletes the logs that were found at startup, and that the replayed `removals` have taken from this broker. This
     /// is called once, before the first `image` is applied.
-    #[doc(hidden)]
     pub fn delete_removed(&self, removals: &[Removal], image: &MetadataImage) {
         let removed = RemovedLogs::new(self.node_id, removals, image);
         if removed.is_empty() {
