@@ -3,8 +3,7 @@
 use std::path::{Path, PathBuf};
 
 /// The layers, highest first. A module may use only those listed after it.
-const LAYERS: [&str; 18] = [
-    "compat",
+const LAYERS: [&str; 17] = [
     "boot",
     "http",
     "seed",
@@ -45,13 +44,8 @@ fn check(path: &Path, layer: usize, seen: &mut usize, wrong: &mut Vec<String>) {
         return;
     }
     let text = std::fs::read_to_string(path).unwrap();
-    let mut previous = "";
     for (number, line) in text.lines().enumerate() {
-        // The one exception: a re-export keeps the released path of a hidden item that has moved up.
-        let is_former_path = line.starts_with("pub use crate::compat::")
-            || previous == "#[doc(hidden)]" && line.trim_start().starts_with("pub use crate::http::");
-        previous = line.trim_start();
-        for module in used(line).into_iter().filter(|_| !is_former_path) {
+        for module in used(line) {
             let at = LAYERS.iter().position(|name| *name == module);
             *seen += 1;
             if at.is_none_or(|at| at < layer) {
@@ -72,12 +66,6 @@ fn no_module_of_the_broker_uses_one_above_it() {
             let layer = LAYERS.iter().position(|layer| *layer == name);
             check(&path, layer.unwrap_or_else(|| panic!("{name} has no layer")), &mut seen, &mut wrong);
         }
-    }
-    for path in roots().iter().flat_map(|root| sources(root)) {
-        let text = std::fs::read_to_string(&path).unwrap();
-        let former = ["crate::server::http", "crate::server::admin::", "super::http", "super::admin::"];
-        let found = former.into_iter().filter(|former| text.contains(former));
-        wrong.extend(found.map(|former| format!("{} uses the former path {former}", path.display())));
     }
     assert!(seen > 100, "only {seen} uses were found");
     assert!(wrong.is_empty(), "{wrong:#?}");

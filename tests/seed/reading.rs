@@ -2,11 +2,20 @@
 
 use super::ORDER;
 use ottla_broker::boot::{Options, configuration};
-use ottla_broker::node::declared::{Payload, Record};
-use ottla_broker::seed::{self, Loaded, Sources};
+use ottla_broker::node::declared::entry::Entry;
+use ottla_broker::node::declared::{Declared, Payload, Record};
+use ottla_broker::seed::{self, Sources};
+use std::sync::Arc;
+
+#[derive(Debug)]
+struct Loaded {
+    declared: Arc<Declared>,
+    /// The records of the topics, in their order.
+    records: Vec<Record>,
+    warnings: Vec<String>,
+}
 
 /// Writes the files, and loads the first as the seed. The temporary directory is stripped from error messages.
-#[allow(deprecated, reason = "only `seed::load` returns the records in memory")]
 fn load(files: &[(&str, &[u8])], change: impl FnOnce(&mut Sources<'_>)) -> Result<Loaded, String> {
     let dir = tempfile::tempdir().unwrap();
     files.iter().for_each(|(name, bytes)| std::fs::write(dir.path().join(name), bytes).unwrap());
@@ -23,11 +32,21 @@ fn load(files: &[(&str, &[u8])], change: impl FnOnce(&mut Sources<'_>)) -> Resul
         now_ms: 1_800_000_000_000,
     };
     change(&mut sources);
-    seed::load(&sources).map_err(|why| why.to_string().replace(&format!("{}/", dir.path().display()), ""))
+    let (seed, warnings) = seed::load(&sources, sources.registry.unwrap_or_default())
+        .map_err(|why| why.to_string().replace(&format!("{}/", dir.path().display()), ""))?;
+    let mut records = Vec::new();
+    for content in seed.declared.topics.iter().filter_map(|topic| seed.contents.get(&topic.name)) {
+        let mut keep = |record: &Entry<'_>| {
+            records.push(record.to_record());
+            true
+        };
+        content.records.all().consume_while(&mut keep).unwrap();
+    }
+    Ok(Loaded { declared: seed.declared, records, warnings })
 }
 
 fn records(files: &[(&str, &[u8])]) -> Vec<Record> {
-    load(files, |_| ()).unwrap().declared.topics.remove(0).records
+    load(files, |_| ()).unwrap().records
 }
 
 fn payload(bytes: &[u8]) -> Option<Payload> {
@@ -97,7 +116,7 @@ fn a_record_has_bytes_headers_a_partition_and_a_time() {
         timestamp_ms: Some(1000),
         ..Record::default()
     };
-    assert_eq!(loaded.declared.topics[0].records, [expected]);
+    assert_eq!(loaded.records, [expected]);
     assert_eq!(loaded.warnings, [""; 0]);
 }
 
@@ -122,7 +141,7 @@ topics:
     let money = b"syntax = \"proto3\"; message Money { int32 cents = 1; }";
     let pay = b"syntax = \"proto3\"; import \"money.proto\"; message Other {} message Pay { Money sum = 1; }";
     let loaded = load(&[("s.yaml", seed.as_bytes()), ("money.proto", money), ("pay.proto", pay)], |_| ()).unwrap();
-    let all = loaded.declared.topics.into_iter().flat_map(|topic| topic.records);
+    let all = loaded.records.into_iter();
     let encoded = |schema, bytes: &[u8]| Some(Payload { schema: Some(schema), bytes: bytes.to_vec() });
     let expected = [
         (encoded(2, b"\x06010"), encoded(1, &[2, 2, 0x0a, 2, 8, 5])),
@@ -219,7 +238,7 @@ fn a_mistake_names_its_line() {
 fn record_count_detects_missing_and_extra_lines() {
     let seed = b"topics:\n- name: t\n  record_count: 3\n  records: [{value: 1}]\n  records_file: r";
     let with = |lines: usize| load(&[("s.yaml", seed), ("r", "{\"value\":1}\n".repeat(lines).as_bytes())], |_| ());
-    assert_eq!(with(2).unwrap().declared.topics[0].records.len(), 3);
+    assert_eq!(with(2).unwrap().records.len(), 3);
     for lines in [0, 1, 3] {
         let said = with(lines).unwrap_err();
         let expected = format!("s.yaml, line 3: record_count is 3, but the number of records of t is {}.", lines + 1);
@@ -277,9 +296,8 @@ fn a_json_line_has_the_same_result_as_an_item_of_a_list() {
             "topics: [{name: t, records_file: r}]\nschemas: [{subject: t-value, schema: '\"string\"'}]",
         ] {
             let result = |text: &str| {
-                let mut loaded = load(&[("s.yaml", seed.as_bytes()), ("r", text.as_bytes())], |_| ())?;
-                let topic = loaded.declared.topics.remove(0);
-                Ok::<_, String>((topic.records, topic.kept_offsets, loaded.warnings.len()))
+                let loaded = load(&[("s.yaml", seed.as_bytes()), ("r", text.as_bytes())], |_| ())?;
+                Ok::<_, String>((loaded.records, loaded.declared.topics[0].kept_offsets.clone(), loaded.warnings.len()))
             };
             assert_eq!(result(&line), result(&format!("[{line}]")), "{line} in {seed}");
         }

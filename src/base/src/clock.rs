@@ -124,7 +124,6 @@ pub fn local(time: DateTime<Utc>) -> DateTime<FixedOffset> {
 }
 
 /// Formats `time` as the log does, in the local time zone.
-#[doc(hidden)]
 pub fn log_time(time: DateTime<Utc>) -> impl std::fmt::Display {
     local(time).format("%Y-%m-%d %H:%M:%S,%3f")
 }

@@ -8,7 +8,6 @@
 //! say so ([`clock::SystemClock`], [`rng::Rng::from_entropy`]); only a composition root calls them.
 
 pub mod clock;
-mod compat;
 pub mod config;
 pub mod dir_kind;
 pub mod errors;
@@ -20,13 +19,9 @@ pub mod pattern;
 pub mod rng;
 pub mod scram;
 pub mod storage;
-#[doc(hidden)]
 pub mod strict;
 pub mod sync;
-#[doc(hidden)]
 pub mod typed_time;
 pub mod wire;
-#[doc(hidden)]
 pub mod words;
-#[doc(hidden)]
 pub mod work_memory;

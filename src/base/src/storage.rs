@@ -14,7 +14,6 @@ mod windows;
 
 pub use disk::DiskStorage;
 pub use failure::Failure;
-#[doc(hidden)]
 pub use ottla_os::dir::{FileId, Identity};
 pub use ottla_os::file::Space;
 pub use ottla_os::lock;
@@ -98,7 +97,6 @@ pub trait File: Send + Sync + Debug {
     }
 
     /// Whether the file is known to be deleted, so that only its handles keep its disk space in use. May block.
-    #[doc(hidden)]
     fn is_deleted(&self) -> bool {
         false
     }
@@ -158,14 +156,12 @@ pub trait Storage: Send + Sync + Debug {
 
     /// Creates an empty file that only its owner may read and write. It must not exist. The default implementation
     /// suits a storage that wraps the machine's file system.
-    #[doc(hidden)]
     fn create_private(&self, path: &Path) -> io::Result<()> {
         ottla_os::file::create_private(path).map(drop)
     }
 
     /// Holds the directory `path` open, and returns a storage whose relative paths begin there. They stay in that
     /// directory, whatever `path` leads to later. A storage that supports this also supports [`Storage::identity`].
-    #[doc(hidden)]
     fn open_dir(&self, _path: &Path) -> io::Result<Arc<dyn Storage>> {
         Err(io::ErrorKind::Unsupported.into())
     }
@@ -176,13 +172,11 @@ pub trait Storage: Send + Sync + Debug {
     }
 
     /// Returns which file or directory `path` leads to now.
-    #[doc(hidden)]
     fn identity(&self, _path: &Path) -> io::Result<Identity> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
     /// False if permissions or a read-only mount seem to prevent writes to `path`. Only a write can confirm that.
-    #[doc(hidden)]
     fn seems_writable(&self, _path: &Path) -> bool {
         true
     }

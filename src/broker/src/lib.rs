@@ -8,7 +8,6 @@
 //! `async fn` or a generic function of `ottla-server` that is called from here: it is compiled with its caller.
 
 pub mod boot;
-mod compat;
 pub mod http;
 pub mod seed;
 pub mod server;

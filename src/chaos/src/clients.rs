@@ -22,7 +22,6 @@ pub struct Sender<'a> {
 
 impl Sender<'_> {
     /// Whether the client's library handles the action. Some libraries are identified only by the request's version.
-    #[doc(hidden)]
     pub fn recovers_at_version(self, api_version: i16, trigger: Trigger, action: Action) -> bool {
         match (self.software, trigger, api_version) {
             // Once `stop()` has begun, aiokafka no longer looks for its coordinator, and retries the last commit forever.
@@ -46,7 +45,6 @@ impl Sender<'_> {
 
     /// Returns the error of a new coordinator that this client survives: `error`, or else Kafka's other one.
     /// `commit_version` is the version of an OffsetCommit request.
-    #[doc(hidden)]
     pub fn coordinator_error(self, commit_version: Option<i16>, error: KafkaError) -> KafkaError {
         // After NOT_COORDINATOR, librdkafka never repeats the OffsetFetch of `assign`, and its admin client crashes
         // (https://github.com/confluentinc/librdkafka/issues/5586 and 5040).

@@ -36,7 +36,6 @@ pub struct History {
 
 impl History {
     /// Returns the part since the last reset that a coordinator needs to decide on an eviction.
-    #[doc(hidden)]
     pub fn about(&self, group: &str, topics: &BTreeSet<String>) -> History {
         let matters = |at, partition: &TopicPartition| at > self.last_reset && topics.contains(&partition.topic);
         let mut part = History {
@@ -61,14 +60,12 @@ impl History {
     }
 
     /// Stands for a node that did not respond.
-    #[doc(hidden)]
     pub fn unavailable() -> History {
         History { forgotten_until: Stamp::MAX, ..History::default() }
     }
 }
 
 /// What a client asked ListOffsets for. If both gave the same offset, as in an empty log, the greater variant counts.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Origin {
     LogStart,
@@ -77,7 +74,6 @@ pub enum Origin {
 }
 
 /// Why a group has received no record twice, in the order of the report.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Spared {
@@ -150,7 +146,6 @@ impl fmt::Display for Injected {
 }
 
 /// A request that was made to lose a race.
-#[doc(hidden)]
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LostRace {
     pub race: Race,

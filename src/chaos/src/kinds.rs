@@ -50,7 +50,6 @@ impl Kind {
 }
 
 /// A kind of fault that only strict mode has: something that Kafka completes after its response.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Race {
     Topic,
@@ -93,7 +92,6 @@ impl Kinds {
 
     /// Parses a list in which `-NAME` excludes a kind, wherever it stands. A list that has only exclusions starts from
     /// `implied`.
-    #[doc(hidden)]
     pub fn parse_list(list: &str, implied: Kinds) -> Result<Kinds, UnknownKind> {
         let (mut included, mut excluded) = (0, 0);
         for word in list.split(',').map(str::trim) {
@@ -104,7 +102,6 @@ impl Kinds {
         Ok(chosen.without(Kinds(excluded)))
     }
 
-    #[doc(hidden)]
     pub fn without(self, other: Kinds) -> Kinds {
         Kinds(self.0 & !other.0)
     }
@@ -122,12 +119,10 @@ impl Kinds {
         self.0 & !(Kind::Leader.bit() | Kind::Coordinator.bit()) == 0
     }
 
-    #[doc(hidden)]
     pub fn with_races(self) -> Kinds {
         Kinds(self.0 | Kinds::RACES.0)
     }
 
-    #[doc(hidden)]
     pub fn races(self) -> impl Iterator<Item = Race> {
         RACE_NAMES.into_iter().map(|(race, _)| race).filter(move |race| self.has_race(*race))
     }
@@ -136,7 +131,6 @@ impl Kinds {
         self.0 & race.bit() != 0
     }
 
-    #[doc(hidden)]
     pub fn names(self) -> Vec<&'static str> {
         self.iter().map(Kind::name).chain(self.races().map(Race::name)).collect()
     }

@@ -14,15 +14,12 @@
 //! - Every table is bounded. A full one forgets entries, which can cost a fault or a line of the report.
 
 mod clients;
-mod compat;
 mod deliveries;
-#[doc(hidden)]
 pub mod evictions;
 mod groups;
 mod history;
 mod kinds;
 mod planner;
-#[doc(hidden)]
 pub mod races;
 mod recorder;
 mod report;
@@ -31,9 +28,7 @@ mod trigger;
 pub use clients::Sender;
 pub use groups::Groups;
 pub use history::{History, Injected, Name, Stamp};
-#[doc(hidden)]
 pub use history::{LostRace, Origin, Spared};
-#[doc(hidden)]
 pub use kinds::Race;
 pub use kinds::{Kind, Kinds, Settings, UnknownKind};
 pub use planner::{Planned, Planner};

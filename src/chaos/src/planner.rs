@@ -88,7 +88,6 @@ impl Planner {
         self.keep_leaders(topic);
     }
 
-    #[doc(hidden)]
     pub fn keep_leaders(&mut self, topic: &str) {
         if self.fixed_topics.len() < ENTRIES_MAX {
             self.fixed_topics.insert(topic.to_owned());

@@ -63,7 +63,6 @@ impl Recorder {
         push(&mut self.history.faults, (at, fault), LISTED_MAX);
     }
 
-    #[doc(hidden)]
     pub fn on_race_lost(&mut self, race: LostRace, now_ms: i64) {
         let at = self.count_fault(race.race.name(), now_ms);
         push(&mut self.history.races, (at, race), LISTED_MAX);
@@ -89,7 +88,6 @@ impl Recorder {
     }
 
     /// Notes that a consumer joins a group that has this many members.
-    #[doc(hidden)]
     pub fn on_joining(&mut self, group: &str, members: usize, now_ms: i64) {
         let state = self.group(group, now_ms);
         state.rebalanced_at = state.seen_at;
@@ -99,55 +97,46 @@ impl Recorder {
     }
 
     /// Notes a heartbeat, commit or acknowledgement. Returns whether the group needs no further redelivery.
-    #[doc(hidden)]
     pub fn on_group_request(&mut self, group: &str, now_ms: i64) -> bool {
         let last_reset = self.history.last_reset;
         let state = self.group(group, now_ms);
         state.settled_at.max(state.locks_expired_at) > last_reset
     }
 
-    #[doc(hidden)]
     pub fn on_spared(&mut self, group: &str, reason: Spared, now_ms: i64) {
         self.group(group, now_ms).spared = Some(reason);
     }
 
-    #[doc(hidden)]
     pub fn on_settled(&mut self, group: &str, now_ms: i64) {
         let state = self.group(group, now_ms);
         state.settled_at = state.seen_at;
     }
 
-    #[doc(hidden)]
     pub fn on_committed(&mut self, group: &str, now_ms: i64) {
         let state = self.group(group, now_ms);
         state.committed_at = state.seen_at;
     }
 
-    #[doc(hidden)]
     pub fn on_start_committed(&mut self, group: &str, now_ms: i64) {
         let state = self.group(group, now_ms);
         state.start_committed_at = state.seen_at;
     }
 
-    #[doc(hidden)]
     pub fn on_locks_expired(&mut self, group: &str, now_ms: i64) {
         let state = self.group(group, now_ms);
         state.locks_expired_at = state.seen_at;
     }
 
-    #[doc(hidden)]
     pub fn on_connection_evicted(&mut self, connection: usize, group: &str) {
         self.evicted_connections.insert((connection, group.to_owned()), ());
     }
 
     /// Returns whether this connection's member was evicted from the group since the last call.
-    #[doc(hidden)]
     pub fn take_connection_eviction(&mut self, connection: usize, group: &str) -> bool {
         self.evicted_connections.remove(&(connection, group.to_owned())).is_some()
     }
 
     /// Whether the group has made no progress since its last eviction.
-    #[doc(hidden)]
     pub fn is_recovering(&self, group: &str) -> bool {
         self.history.groups.get(&group.to_owned()).is_some_and(|it| it.evicted_at > it.committed_at)
     }
@@ -171,7 +160,6 @@ impl Recorder {
 
     /// Notes the committed offset that a client has read. Only the first read after a rebalance counts, because
     /// applications also poll their offsets.
-    #[doc(hidden)]
     pub fn on_resuming(
         &mut self,
         group: &str,
@@ -189,14 +177,12 @@ impl Recorder {
         }
     }
 
-    #[doc(hidden)]
     pub fn on_offset_listed(&mut self, client_id: &str, partition: TopicPartition, offset: i64, origin: Origin) {
         let known = self.history.listings.entry((client_id.to_owned(), partition, offset), || origin);
         *known = origin.max(*known);
     }
 
     /// Notes a fetch that may still get a fault. Returns whether the client has begun any partition at its end.
-    #[doc(hidden)]
     pub fn on_fetching(
         &mut self,
         (connection, client_id): (usize, &str),
@@ -211,7 +197,6 @@ impl Recorder {
         self.has_begun_at_end(client_id)
     }
 
-    #[doc(hidden)]
     pub fn has_begun_at_end(&self, client_id: &str) -> bool {
         self.began_at_end.get(&client_id.to_owned()).is_some()
     }

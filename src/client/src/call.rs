@@ -252,7 +252,6 @@ impl Backoff {
         Instant::now() < deadline
     }
 
-    #[doc(hidden)]
     pub fn pause(&mut self) -> Duration {
         let pause = self.next.min(self.max);
         self.next = pause.saturating_mul(2);

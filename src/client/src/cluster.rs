@@ -138,7 +138,6 @@ impl Client {
     }
 
     /// Takes over a session that the caller has opened with this client's configuration. The next call prefers it.
-    #[doc(hidden)]
     pub fn adopt(&self, session: Session) {
         if let Some(warning) =
             self.config.credentials.sasl.as_ref().and_then(ottla_security::sasl::Client::take_warning)

@@ -89,7 +89,6 @@ pub(crate) async fn log_in(
 
 impl Error {
     /// Whether a login was rejected for a reason that a new connection may overcome.
-    #[doc(hidden)]
     pub fn is_transient_login_failure(&self) -> bool {
         [OUTDATED_TICKET, TOO_MANY_LOGINS, SESSION_ENDED].contains(&self.message.as_str())
     }

@@ -101,7 +101,6 @@ impl Session {
     }
 
     /// Like [`Session::ask`], but fails with MESSAGE_TOO_LARGE before it reads a response of more than `bytes_max`.
-    #[doc(hidden)]
     pub async fn ask_within<R: Request>(
         &mut self,
         request: &R,

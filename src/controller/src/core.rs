@@ -313,7 +313,6 @@ impl ControllerCore {
     }
 
     /// Replaces [`Self::next_deadline_ms`] for a caller that calls [`RaftNode::count_idle_ticks`] whenever it wakes up.
-    #[doc(hidden)]
     pub fn next_wakeup_ms(&self) -> Option<u64> {
         self.earliest_deadline_ms(self.node.next_wakeup_ms())
     }

@@ -14,7 +14,6 @@
 //!   advice is worse than none.
 //! - A [`Watch`] passes on only changes, so steady traffic touches no state that connections share.
 
-#[doc(hidden)]
 pub mod activity;
 mod cause;
 mod diagnosis;
@@ -22,10 +21,8 @@ mod event;
 mod groups;
 mod observations;
 mod repeats;
-#[doc(hidden)]
 pub mod retries;
 mod rules;
-#[doc(hidden)]
 pub mod strict;
 mod table;
 #[cfg(test)]
@@ -38,9 +35,7 @@ pub use event::{Client, Event, Join, MemberEvent, Partitioner, Placement, TopicP
 pub use groups::Rebalance;
 pub use observations::Observations;
 pub use repeats::{Repeats, Summary};
-#[doc(hidden)]
 pub use rules::{Cases, ClientIds};
 pub use rules::{Coverage, diagnose, rebalances};
-#[doc(hidden)]
 pub use table::Table;
 pub use watch::{Fetched, Produced, Watch};

@@ -7,7 +7,6 @@ use std::ops::RangeFrom;
 /// A map of at most `MAX` entries. When full, it drops the least recently written quarter of its entries.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(from = "Listed<K, V>", into = "Listed<K, V>")]
-#[doc(hidden)]
 pub struct Table<K: Ord + Clone, V: Clone, const MAX: usize> {
     /// Each value is stored with the sequence number of its last write.
     entries: BTreeMap<K, (u64, V)>,

@@ -69,13 +69,11 @@ pub struct Produced<'a> {
 
 impl Watch {
     /// The connection's part in the record activity, once it has one.
-    #[doc(hidden)]
     pub fn tracker(&mut self) -> &mut Option<Tracker> {
         &mut self.tracker
     }
 
     /// Forgets which events it has emitted.
-    #[doc(hidden)]
     pub fn restart(&mut self) {
         *self = Watch { tracker: self.tracker.take(), ..Watch::default() };
     }

@@ -20,7 +20,6 @@
 pub mod acl;
 pub mod apply;
 pub mod changes;
-mod compat;
 pub mod features;
 pub mod image;
 pub mod loader;

@@ -85,7 +85,6 @@ impl MetadataLoader {
     }
 
     /// Restores the histories of a snapshot, directly after its records have been replayed.
-    #[doc(hidden)]
     pub fn restore_isr_histories(&mut self, histories: &[IsrHistory]) {
         histories.iter().for_each(|history| self.image.restore_isr_history(history));
     }

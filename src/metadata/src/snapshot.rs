@@ -15,7 +15,6 @@ use ottla_record::generated::metadata::{
 use std::sync::Arc;
 
 /// When the replicas outside a partition's ISR left it. An election uses this to decide which replicas to wait for.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IsrHistory {
     pub topic_id: Uuid,
@@ -99,7 +98,6 @@ impl MetadataImage {
     }
 
     /// Returns what a snapshot must store in addition to [`Self::to_records`]. It is empty if all replicas are in sync.
-    #[doc(hidden)]
     pub fn isr_histories(&self) -> Vec<IsrHistory> {
         let mut histories = Vec::new();
         for topic in self.topics.values() {

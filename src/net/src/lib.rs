@@ -2,7 +2,6 @@
 //! streams ([`transport`]), boxed futures to spawn ([`task`]), and the safe shutdown of a runtime (`shutdown`). This
 //! crate knows nothing of Kafka's protocol.
 
-#[doc(hidden)]
 pub mod shutdown;
 pub mod task;
 pub mod time;

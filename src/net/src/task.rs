@@ -16,7 +16,6 @@ pub fn boxed<T>(future: impl Future<Output = T> + Send + 'static) -> Pin<Box<dyn
 
 /// Polls `future` only after it has woken the task. This suits a rare event that a busy task also waits for, because each
 /// poll of tokio's `Notify` or `watch` takes a lock.
-#[doc(hidden)]
 pub fn poll_when_woken<F: Future>(mut future: Pin<&mut F>) -> impl Future<Output = F::Output> {
     let mut last: Option<Arc<FlagWaker>> = None;
     poll_fn(move |cx| {

@@ -219,7 +219,6 @@ fn poll_timeout<F: Future>(
 ///
 /// A new timer costs a system call if it is the runtime's earliest. This one stays registered between its uses, and
 /// postponing it takes no lock. It may wake its last user once more, at that user's deadline.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct ReusableTimer(Mutex<Option<Pin<Box<Sleep>>>>);
 

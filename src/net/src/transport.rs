@@ -77,7 +77,6 @@ impl Transport {
     }
 
     /// Sets whether TLS may read ahead. A connection keeps those bytes in memory for as long as it is not read.
-    #[doc(hidden)]
     pub fn set_reads_ahead(&mut self, reads_ahead: bool) {
         if let Transport::Tls(stream) = self {
             let socket = stream.get_mut().0;

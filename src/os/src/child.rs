@@ -33,7 +33,6 @@ pub fn spawn_in_job(command: &mut Command, terminal: Terminal) -> io::Result<(Ch
 
 /// Whether a child that was sent SIGSTOP has stopped with all its threads, or has exited. Sending the signal does not
 /// wait for that, and the other threads continue until the one that received it is scheduled.
-#[doc(hidden)]
 pub fn has_stopped(child: &Child) -> io::Result<bool> {
     child.id().map_or(Ok(true), system::has_stopped)
 }

@@ -22,7 +22,6 @@ pub fn is_busy(error: &io::Error) -> bool {
 }
 
 /// Whether an open file has lost its last name. Never true on Windows, where Ottla deletes only closed files.
-#[doc(hidden)]
 pub fn is_unlinked(file: &File) -> bool {
     system::is_unlinked(file)
 }
@@ -147,7 +146,6 @@ pub fn create_private_dir(path: &Path) -> io::Result<()> {
 ///
 /// On Unix, an existing one is made private, and is rejected if another user owns it. What root has created or mounted
 /// there is used as it is. Windows has a temporary directory for each user.
-#[doc(hidden)]
 pub fn claim_private_dir(path: &Path) -> io::Result<()> {
     path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
     match create_private_dir(path) {

@@ -8,15 +8,12 @@
 //! Deliberately absent: log lines. The caller knows the logger, and what a failure means.
 
 pub mod authorities;
-#[doc(hidden)]
 pub mod cgroup;
 #[cfg(feature = "tokio")]
 pub mod channel;
 #[cfg(feature = "tokio")]
 pub mod child;
-#[doc(hidden)]
 pub mod clock;
-#[doc(hidden)]
 pub mod dir;
 pub mod environment;
 pub mod file;
@@ -43,7 +40,6 @@ mod allocator;
 mod apple;
 mod command_line;
 #[cfg(unix)]
-mod compat;
 #[cfg(all(target_os = "linux", any(test, not(feature = "portable"))))]
 mod linux;
 #[cfg(all(target_arch = "x86_64", target_os = "linux", any(test, target_env = "musl")))]

@@ -31,7 +31,6 @@ pub fn release() {
 /// Limits the free memory that [`release`] cannot reach to about `bytes`, in a process with `busy_threads`.
 ///
 /// Only glibc has such memory. It creates eight arenas per core of the host, and each keeps up to 64 MiB at its end.
-#[doc(hidden)]
 pub fn limit_retained(bytes: usize, busy_threads: usize) {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     {
@@ -47,7 +46,6 @@ pub fn limit_retained(bytes: usize, busy_threads: usize) {
 }
 
 /// Returns the resident memory that no file backs, which the kernel cannot reclaim. Only Linux reports it.
-#[doc(hidden)]
 pub fn anonymous_bytes() -> Option<u64> {
     if !cfg!(target_os = "linux") {
         return None;
@@ -56,7 +54,6 @@ pub fn anonymous_bytes() -> Option<u64> {
 }
 
 /// Returns the machine's memory, without swap. `root` is `/`, except in tests, which get only what their files say.
-#[doc(hidden)]
 pub fn physical_bytes(root: &Path) -> Option<u64> {
     // The file comes first, because a system container such as LXC reports its own size only there.
     let in_file = cfg!(unix) || root != Path::new("/");

@@ -1,9 +1,5 @@
 //! Other processes: finding them by their command lines, and starting one that outlives this one.
 
-#[cfg(unix)]
-#[allow(deprecated)]
-pub use crate::compat::as_daemon;
-
 use crate::system::process as system;
 use std::fs::File;
 use std::io;

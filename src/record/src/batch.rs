@@ -19,7 +19,6 @@ pub mod validate;
 mod writer;
 
 pub use builder::{BatchBuilder, Record};
-#[doc(hidden)]
 pub use crc::CrcCheck;
 pub use ottla_base::config::topic::TimestampType;
 pub use patch::BatchPatch;

@@ -10,16 +10,12 @@ mod lz4;
 mod snappy;
 mod zstd;
 
-#[allow(deprecated)]
-pub use crate::compat::is_limit_reached;
-
 use ottla_base::work_memory::{Denied, Reservation};
 use std::fmt;
 use std::io::{self, Read};
 use thiserror::Error;
 
 /// Frees the zstd context that this thread keeps for its next batch, which can take megabytes.
-#[doc(hidden)]
 pub fn drop_spare_context() {
     zstd::drop_spare_context();
 }

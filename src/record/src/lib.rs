@@ -14,10 +14,8 @@ pub mod batch;
 // Before `generated`, which uses its macros.
 #[macro_use]
 pub mod codec;
-mod compat;
 pub mod compression;
 pub mod control;
 pub mod generated;
-#[doc(hidden)]
 pub mod schema_id;
 mod scratch;

@@ -13,7 +13,6 @@
 //! - An id that a client has received is never given to another schema of its context, unless an import asks for it.
 
 pub mod call;
-mod compat;
 mod compatibility;
 mod configuration;
 mod configured_metadata;
@@ -26,7 +25,6 @@ pub mod legacy;
 mod lookup;
 pub mod machine;
 pub mod names;
-#[doc(hidden)]
 pub mod outcome;
 mod parameters;
 pub mod parsed;
@@ -39,7 +37,6 @@ mod retired;
 mod search;
 pub mod settings;
 mod state;
-#[doc(hidden)]
 pub mod strict;
 mod strict_text;
 #[cfg(test)]
@@ -49,7 +46,6 @@ mod version_property;
 
 /// The error type of [`parsed::Parsed`].
 pub use ottla_schema::Invalid;
-#[doc(hidden)]
 pub use ottla_schema::{Decimal, DecodedText, Extent, canonical_json};
 
 pub const TOPIC: &str = ottla_base::ids::SCHEMAS_TOPIC;

@@ -156,7 +156,6 @@ impl Parsed {
     }
 
     /// Decodes `extent` of a record. Protobuf fields at their default values are included, unless that exceeds a limit.
-    #[doc(hidden)]
     pub fn decode_to(&self, payload: &[u8], extent: Extent) -> Result<DecodedText, Invalid> {
         match self {
             Parsed::Avro(schema) => schema.decode_to(payload, extent),
@@ -170,7 +169,6 @@ impl Parsed {
 
     /// Decodes Protobuf with defaults, and with the field names of the `.proto` file. Returns `None` for other schema
     /// types, whose fields have only one name.
-    #[doc(hidden)]
     pub fn decode_to_field_names(&self, payload: &[u8]) -> Option<DecodedText> {
         let Parsed::Protobuf(schema) = self else { return None };
         schema.decode_to(payload, protobuf::Style::DefaultsWithFieldNames, Extent::ALL).ok()

@@ -17,7 +17,6 @@ const BODY_VALUES_MAX: usize = 50_000;
 pub const SEED_METHOD: &str = "(SEED)";
 /// A field in the body of a seed's request. If it is `true`, the schema is normalized as in strict mode, but checked by
 /// the default rules. Clients in both modes find that text.
-#[doc(hidden)]
 pub const NORMALIZE_FIELD: &str = "normalizeSeed";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -160,11 +159,6 @@ impl Request {
         }
         let context = utf8_percent_encode(self.context(), NON_ALPHANUMERIC);
         Call { target: format!("/contexts/{context}/contexts/.{}", call.target), ..call.clone() }
-    }
-
-    #[doc(hidden)]
-    pub fn right(&self) -> Option<(Operation, Resource<'_>)> {
-        self.permission()
     }
 
     /// Returns the permission that the request needs, or `None` for a read. The subjects `T-key` and `T-value` belong

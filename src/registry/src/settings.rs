@@ -21,9 +21,6 @@ const LEVELS: [&str; 7] =
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CompatibilityLevel(&'static str);
 
-#[doc(hidden)]
-pub use CompatibilityLevel as Level;
-
 impl Default for CompatibilityLevel {
     fn default() -> CompatibilityLevel {
         CompatibilityLevel("BACKWARD")

@@ -60,7 +60,6 @@ pub const INITIAL_EPOCH: i32 = 0;
 pub const FINAL_EPOCH: i32 = -1;
 
 /// The memory of one partition in a session, including spare capacity and its entry among the replica's watchers.
-#[doc(hidden)]
 pub const PARTITION_BYTES: usize = 384;
 
 /// The number of cache shards, as in Kafka.
@@ -262,7 +261,6 @@ impl<H> FetchContext<H> {
     }
 
     /// Names the connection of this fetch. Once the fetch is finished, its session belongs to that connection.
-    #[doc(hidden)]
     pub fn set_connection(&mut self, connection: usize) {
         self.connection = Some(connection);
     }
@@ -362,7 +360,6 @@ impl<H: Clone> FetchSessions<H> {
     }
 
     /// Returns the memory of all sessions.
-    #[doc(hidden)]
     pub fn used_bytes(&self) -> usize {
         self.bytes.load(Relaxed)
     }

@@ -8,7 +8,6 @@
 //! The crate is pure and synchronous: its methods take an input and `Now`, and return effects.
 
 pub mod broker_lifecycle;
-mod compat;
 pub mod fetch_session;
 pub mod lease;
 pub mod partition;

@@ -27,8 +27,6 @@ use crate::partition::Acks;
 use ottla_base::errors::KafkaError;
 
 pub use ottla_metadata::partition::WITNESSES_MIN;
-#[doc(hidden)]
-pub use {PendingIo as Lasting, ReplicaHealth as Standing, SAMPLE_INTERVAL_MS as LOOK_MS, Sample as Look};
 
 pub const SAMPLE_INTERVAL_MS: u64 = 500;
 /// The minimum stall timeout. A busy but healthy disk can delay a write for a second or two.

@@ -21,11 +21,8 @@ pub mod rewrite;
 mod unscaled;
 mod zigzag;
 
-#[doc(hidden)]
 pub use decimal::Decimal;
-#[doc(hidden)]
 pub use json_text::canonical_json;
-#[doc(hidden)]
 pub use memory::{DecodedText, Extent};
 
 /// The largest text of a schema. Together with its references it may be sixteen times as large.

@@ -22,7 +22,6 @@ pub trait Rewriter {
     fn enter(&mut self, names: &[&str]);
 
     /// Descends into the value of a map's entry.
-    #[doc(hidden)]
     fn enter_entry(&mut self, key: &str) {
         self.enter(&[key]);
     }
@@ -31,13 +30,11 @@ pub trait Rewriter {
 
     /// Whether only names and types may stay in a selected value. Defaults in an embedded schema are then replaced, and
     /// bytes that the schema does not explain are removed instead of being an error.
-    #[doc(hidden)]
     fn is_exhaustive(&self) -> bool {
         false
     }
 
     /// Reports that bytes were removed, because the schema does not explain them.
-    #[doc(hidden)]
     fn removed(&mut self) {}
 
     /// Whether the values at the current position are to be replaced.
@@ -50,7 +47,6 @@ pub trait Rewriter {
     fn string(&mut self, value: &[u8]) -> Result<Option<Vec<u8>>, Unreadable>;
 
     /// Like [`Rewriter::string`], for the key of a map.
-    #[doc(hidden)]
     fn map_key(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>, Unreadable> {
         self.string(key)
     }
@@ -65,21 +61,17 @@ pub trait Rewriter {
     fn number(&mut self, value: &str) -> String;
 
     /// Replaces an integer of a type with fewer than 32 bits. Both it and the result are in `range`.
-    #[doc(hidden)]
     fn integer(&mut self, value: i64, range: RangeInclusive<i64>) -> i64 {
         self.number(&value.to_string()).parse().ok().filter(|new| range.contains(new)).unwrap_or(*range.end())
     }
 
     /// Shows a selected value as the record spells it, if it is replaced in another form.
-    #[doc(hidden)]
     fn converted(&mut self, _value: &str) {}
 
     /// Shows a selected value that stays, because it belongs to an embedded schema.
-    #[doc(hidden)]
     fn kept(&mut self, _value: &str) {}
 
     /// Reports a value other than null that is not selected, and that no other method is shown.
-    #[doc(hidden)]
     fn skipped(&mut self) {}
 
     /// Replaces nanoseconds since 1970, or since midnight, with seconds since 1970.

@@ -61,7 +61,6 @@ impl Keys {
     }
 
     /// Sets the strictness of listeners that are built from these settings.
-    #[doc(hidden)]
     pub fn with_strictness(self, strictness: Strictness) -> Keys {
         Keys { strictness, ..self }
     }

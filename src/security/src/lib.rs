@@ -22,7 +22,6 @@ macro_rules! opaque {
     )*};
 }
 
-mod compat;
 pub mod http;
 pub mod jaas;
 mod java;
@@ -55,7 +54,6 @@ pub struct Credentials {
 
 impl Credentials {
     /// Reads a client's properties. `aws_keys` is called if they ask for Amazon MSK's IAM.
-    #[doc(hidden)]
     pub fn of_tool(keys: &Keys, protocol: SecurityProtocol, aws_keys: sasl::aws::OpenKeySource) -> Result<Credentials> {
         Ok(Credentials {
             tls: protocol.has_tls().then(|| tls::Client::new(keys).map(Arc::new)).transpose()?,

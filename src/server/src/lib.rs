@@ -11,7 +11,6 @@
 //! `ottla-broker` for size. `docs/dev/architecture.md` lists the threads and the order of locks.
 
 pub mod client;
-mod compat;
 pub mod controller;
 pub mod coordinator;
 pub mod earlier_releases;

@@ -6,7 +6,6 @@
 //! The crate is synchronous and reads no clock. Callers pass the time as `Now`, and run the returned effects.
 
 mod checksum;
-mod compat;
 pub mod log;
 pub mod log_dirs;
 pub mod log_manager;

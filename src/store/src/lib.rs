@@ -21,7 +21,6 @@ mod tests;
 mod timeouts;
 mod upload;
 
-#[doc(hidden)]
 pub use backend::msk::aws_keys;
 pub use manifest::{Index, Manifest};
 pub use probe::Fault;

@@ -25,7 +25,6 @@ mod address;
 mod application_reset;
 mod broker_api_versions;
 mod cluster;
-mod compat;
 mod configs;
 mod console;
 mod consumer_groups;

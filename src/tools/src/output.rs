@@ -28,12 +28,10 @@ macro_rules! errln {
     ($($format:tt)+) => { $crate::output::to_err(format_args!($($format)+), "\n") };
 }
 
-#[doc(hidden)]
 pub fn to_out(text: Arguments, end: &str) {
     write((text.to_string() + end).as_bytes());
 }
 
-#[doc(hidden)]
 pub fn to_err(text: Arguments, end: &str) {
     let _ = std::io::stderr().write_all((text.to_string() + end).as_bytes());
 }

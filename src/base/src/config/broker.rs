@@ -177,7 +177,6 @@ pub struct EffectiveBroker {
 }
 
 impl BrokerConfig {
-    #[doc(hidden)]
     #[inline]
     pub fn strictness(&self) -> Strictness {
         self.settings.strictness()

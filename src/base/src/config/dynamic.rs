@@ -1,9 +1,6 @@
 //! Dynamic broker configuration (`DynamicBrokerConfig`): which settings can change at runtime, and the resulting
 //! effective configuration. This module does no I/O; the maps come from the metadata image.
 
-#[allow(deprecated)]
-pub use crate::compat::dynamic_names;
-
 use super::broker::{BrokerConfig, EffectiveBroker};
 use super::def::{ConfigDef, DynamicMode, Scope, Type};
 use super::listeners::{PER_LISTENER_ONLY, listener_suffix};

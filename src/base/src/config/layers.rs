@@ -56,7 +56,6 @@ pub const DEVELOPMENT_VARIABLE: &str = "OTTLA_DEVELOPMENT";
 pub const VOLUME_VARIABLE: &str = "OTTLA_VOLUME";
 
 /// Parses the value of one of Ottla's boolean environment variables. An empty value is false.
-#[doc(hidden)]
 pub fn parse_switch(name: &str, value: &str) -> Result<bool, ConfigError> {
     match &*value.trim().to_lowercase() {
         "1" | "true" | "yes" | "on" => Ok(true),
@@ -144,7 +143,6 @@ pub struct Settings {
 }
 
 /// This node's part of its container's memory limit or of the machine's memory: the default of [`MEMORY_LIMIT`].
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContainerMemory {
     pub bytes: u64,
@@ -240,7 +238,6 @@ impl Settings {
         !self.omits_error_details
     }
 
-    #[doc(hidden)]
     pub fn with_strictness(mut self, strictness: Strictness) -> Settings {
         self.strictness = strictness;
         let delay = "group.initial.rebalance.delay.ms";
@@ -250,18 +247,15 @@ impl Settings {
         self
     }
 
-    #[doc(hidden)]
     #[inline]
     pub fn strictness(&self) -> Strictness {
         self.strictness
     }
 
-    #[doc(hidden)]
     pub fn with_container_memory(self, container_memory: Option<ContainerMemory>) -> Settings {
         Settings { container_memory, ..self }
     }
 
-    #[doc(hidden)]
     pub fn container_memory(&self) -> Option<&ContainerMemory> {
         self.container_memory.as_ref()
     }
@@ -428,17 +422,13 @@ fn is_loopback(host: &str) -> bool {
 pub const LOG_DIR_MARGIN: &str = "log.dir.margin.bytes";
 
 /// Ottla's own setting for the memory that sizes a node's budgets.
-#[doc(hidden)]
 pub const MEMORY_LIMIT: &str = "memory.limit.bytes";
 
 /// Ottla's own setting for the listener whose TLS and logins the schema registry uses.
-#[doc(hidden)]
 pub const REGISTRY_LISTENER: &str = "schema.registry.listener.name";
 
 /// Ottla's own setting for the group of another schema registry. Its name and its default are Confluent's.
-#[doc(hidden)]
 pub const REGISTRY_GROUP: &str = "schema.registry.group.id";
-#[doc(hidden)]
 pub const REGISTRY_GROUP_DEFAULT: &str = "schema-registry";
 
 /// Whether `key` is valid in a broker's properties file, as a broker, per-listener or plugin setting.

@@ -41,7 +41,6 @@ struct Configured {
 
 impl BrokerConfig {
     /// Returns the sizes of the memory budgets. This looks up settings, so do not call it for each request.
-    #[doc(hidden)]
     pub fn memory_plan(&self) -> MemoryPlan {
         let configured = |name: &str| Configured {
             bytes: usize::try_from(self.values.long(name).max(0)).unwrap_or(usize::MAX),

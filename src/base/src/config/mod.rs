@@ -35,7 +35,6 @@ pub mod group;
 pub mod keys;
 pub mod layers;
 pub mod listeners;
-#[doc(hidden)]
 pub mod memory;
 pub mod notices;
 mod parse;
@@ -44,7 +43,6 @@ pub mod properties;
 pub mod providers;
 mod reconfiguration;
 mod redaction;
-#[doc(hidden)]
 pub mod releases;
 pub mod schema_validation;
 pub mod secrets;

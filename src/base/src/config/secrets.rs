@@ -6,7 +6,6 @@
 use super::def::{ConfigDef, Scope, Type};
 use super::table;
 
-#[doc(hidden)]
 pub use super::redaction::{shown, shown_address};
 
 const STORE_PREFIX: &str = "rsm.config.storage.";

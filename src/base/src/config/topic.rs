@@ -203,12 +203,10 @@ impl TopicDefaults {
         TopicDefaults { map, rules: TopicRules::default() }
     }
 
-    #[doc(hidden)]
     pub fn with_rules(self, rules: TopicRules) -> TopicDefaults {
         TopicDefaults { rules, ..self }
     }
 
-    #[doc(hidden)]
     pub fn rules(&self) -> TopicRules {
         self.rules
     }

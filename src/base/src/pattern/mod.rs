@@ -5,7 +5,6 @@
 //! Invariant: a search that exceeds the backtracking limit is an error, never "no match". Otherwise a name could bypass
 //! a rule that excludes it.
 
-#[doc(hidden)]
 pub mod re2;
 mod searches;
 mod syntax;
@@ -14,7 +13,6 @@ use fancy_regex::{Regex, RegexBuilder};
 use std::ops::Range;
 use std::sync::Arc;
 
-#[doc(hidden)]
 pub use searches::{SearchError, Searches};
 
 /// The maximum number of backtracking steps in one search.

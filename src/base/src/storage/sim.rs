@@ -86,7 +86,6 @@ impl SimStorage {
     }
 
     /// Returns the bytes in use as `df` counts them, including files that are deleted but still open.
-    #[doc(hidden)]
     pub fn allocated(&self) -> u64 {
         let disk = self.lock();
         let mut nodes = disk.reachable(ROOT, |dir| dir.entries.values().copied().collect());
@@ -201,7 +200,6 @@ impl SimStorage {
 
     /// Exchanges what two paths lead to, at once and durably. Either may be missing. Open files and directories are not
     /// affected. With an empty directory, this is an unmount; with another volume, a mount or a swap of disks.
-    #[doc(hidden)]
     pub fn exchange(&self, first: &Path, second: &Path) -> io::Result<()> {
         let mut disk = self.lock();
         let places = [disk.parent_of(ROOT, first)?, disk.parent_of(ROOT, second)?];
@@ -217,7 +215,6 @@ impl SimStorage {
     }
 
     /// Sets the write permission of `path` and everything below it, as `chmod -R` does. Open files stay writable.
-    #[doc(hidden)]
     pub fn set_writable(&self, path: &Path, is_writable: bool) -> io::Result<()> {
         let mut disk = self.lock();
         let nodes = disk.reachable(disk.node_of(ROOT, path)?, |dir| dir.entries.values().copied().collect());

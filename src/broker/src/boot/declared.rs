@@ -60,5 +60,5 @@ fn read(options: &Options, config: &BrokerConfig, brokers: Option<i16>) -> Resul
         registry: options.schema_registry.as_ref().map(|_| level.unwrap_or_default()),
         now_ms: options.clock.clone().unwrap_or_default().now().wall_ms,
     };
-    seed::load_spooled(&sources, level.unwrap_or_default()).map_err(failed)
+    seed::load(&sources, level.unwrap_or_default()).map_err(failed)
 }

@@ -43,18 +43,14 @@ mod strimzi;
 mod watchdog;
 mod wiring;
 
-#[allow(deprecated)]
-pub use crate::compat::{check_declared, run_in_pod};
 pub use check::{Verdict, check};
 pub use config::{configuration, explain_config};
-#[doc(hidden)]
 pub use declared::validate_declared;
 pub use error::StartError;
 pub use options::{CommandOptions, Options};
 pub use ready_file::write_ready_file;
 pub use running::RunningNode;
 pub use signals::Signals;
-#[doc(hidden)]
 pub use start::run_command;
 pub use start::{run_until_signal, start, start_in_pod, start_on};
 pub use strimzi::Pod;

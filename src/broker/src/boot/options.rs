@@ -60,7 +60,6 @@ impl Options {
 }
 
 /// The options of Ottla's own commands. New options go here, because a field in [`Options`] would break its literals.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct CommandOptions {
     pub options: Options,

@@ -96,9 +96,6 @@ pub enum Endpoint {
     Page,
 }
 
-#[doc(hidden)]
-pub use Endpoint as Door;
-
 fn needs_login(node: &Node, guards: &[Option<Arc<Guard>>], endpoint: Endpoint) -> bool {
     !are_open(guards) || endpoint == Endpoint::Page && node.security.authorization.is_some()
 }

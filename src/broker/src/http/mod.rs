@@ -36,7 +36,6 @@ mod message;
 mod metrics;
 mod new_record;
 mod origins;
-#[doc(hidden)]
 pub mod pandaproxy;
 mod probes;
 mod reader;

@@ -5,7 +5,6 @@
 //! so two brokers cannot deadlock.
 
 use super::commit::commit;
-use super::content::spool_all;
 use super::differences;
 use super::failure::Failure;
 use super::notes::{self, TopicNote};
@@ -14,7 +13,7 @@ use super::restore::{Filled, restore};
 use super::subjects;
 use super::write::{Progress, Writer, progress};
 use crate::node::Node;
-use crate::node::declared::{Declared, Seed, Topic};
+use crate::node::declared::{Seed, Topic};
 use crate::time::{self, Instant};
 use ottla_base::config::table::SEEDING;
 use ottla_base::errors::{ApiError, KafkaError};
@@ -79,12 +78,6 @@ pub(crate) async fn at_startup(node: Arc<Node>, seed: Arc<Seed>, is_standalone: 
     }
 }
 
-/// The node's own declarations have their records in its spool. Those of an embedding program have them in memory.
-pub(crate) fn seed_of(node: &Node, declared: Arc<Declared>) -> Arc<Seed> {
-    let kept = node.seeding.kept().filter(|seed| Arc::ptr_eq(&seed.declared, &declared));
-    kept.unwrap_or_else(|| Arc::new(spool_all(declared, &node.config)))
-}
-
 async fn in_background(node: Arc<Node>, seed: Arc<Seed>) {
     let mut run = Run::at_startup(&node, &seed);
     loop {
@@ -114,8 +107,8 @@ async fn in_background(node: Arc<Node>, seed: Arc<Seed>) {
 /// One node calls this for the cluster, while client requests are blocked. The declared topics must already be empty or
 /// deleted on every node, and those with fixed offsets must be deleted.
 pub async fn after_reset(node: &Arc<Node>) -> Result<(), Failure> {
-    let Some(declared) = node.seeding.declared.get() else { return Ok(()) };
-    let seed = seed_of(node, Arc::clone(declared));
+    let Some(seed) = node.seeding.kept() else { return Ok(()) };
+    let declared = &seed.declared;
     let image = node.metadata.image_full();
     let mut run = Run::new(node, &seed);
     match run.attempt().await {

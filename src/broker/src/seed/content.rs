@@ -3,7 +3,7 @@
 use crate::node::declared::blocks::BlockWriter;
 use crate::node::declared::entry::Entry;
 use crate::node::declared::spool::Spool;
-use crate::node::declared::{Content, Declared, Seed, Topic};
+use crate::node::declared::{Content, Topic};
 use bytes::BufMut;
 use ottla_base::config::BrokerConfig;
 use std::collections::BTreeSet;
@@ -15,17 +15,6 @@ pub fn new_spool(config: &BrokerConfig) -> Arc<Spool> {
     // A log directory is not created before the seed is known to be valid.
     let existing = |dir: &String| std::path::absolute(dir).ok()?.ancestors().find(|it| it.is_dir()).map(Path::to_owned);
     Spool::new(std::iter::once(std::env::temp_dir()).chain(config.log_dirs.iter().filter_map(existing)).collect())
-}
-
-/// Converts declarations that have their records in memory.
-pub fn spool_all(declared: Arc<Declared>, config: &BrokerConfig) -> Seed {
-    let spool = new_spool(config);
-    let content = |topic: &Topic| {
-        let mut collector = Collector::new(&spool);
-        topic.records.iter().for_each(|record| collector.push(&Entry::of(record)));
-        (topic.name.clone(), collector.finish(topic))
-    };
-    Seed { contents: declared.topics.iter().map(content).collect(), declared, ..Seed::default() }
 }
 
 /// `checksum` covers everything that determines the partitions and offsets of the records, so that an incomplete topic

@@ -38,14 +38,14 @@ pub struct Sources<'a> {
 }
 
 #[derive(Debug, Default)]
-pub struct Loaded {
+struct Loaded {
     pub declared: Declared,
     pub warnings: Vec<String>,
 }
 
 /// Reads and validates all declarations, and returns them with the warnings. The records stay in a temporary file.
 /// `level` is the default compatibility level, also of a registry that only the seed enables.
-pub(crate) fn load_spooled(sources: &Sources<'_>, level: CompatibilityLevel) -> Result<(Seed, Vec<String>), LoadError> {
+pub fn load(sources: &Sources<'_>, level: CompatibilityLevel) -> Result<(Seed, Vec<String>), LoadError> {
     let Loader { loaded, contents, normalized, .. } = read(sources, level)?;
     Ok((Seed { declared: Arc::new(loaded.declared), contents, normalized }, loaded.warnings))
 }

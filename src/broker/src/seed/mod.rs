@@ -36,13 +36,10 @@ mod truncation;
 mod write;
 mod yaml;
 
-#[allow(deprecated)]
-pub use crate::compat::{at_start, load, load_with_level};
 pub use apply::after_reset;
-pub(crate) use apply::{at_startup, seed_of};
+pub(crate) use apply::at_startup;
 pub use failure::Failure;
-pub(crate) use load::load_spooled;
-pub use load::{Loaded, SEPARATOR_VARIABLE, Sources, TOPICS_VARIABLE, VARIABLE, enables_registry, registry_port};
+pub use load::{SEPARATOR_VARIABLE, Sources, TOPICS_VARIABLE, VARIABLE, enables_registry, load, registry_port};
 pub(crate) use notes::carry_notes;
 pub use records::{BYTES_MAX, OVERHEAD_BYTES, PREFIX_BYTES};
 pub use text::FILE_BYTES_MAX;

@@ -8,12 +8,3 @@ pub(crate) mod as_user;
 pub mod registry;
 
 pub use ottla_server::server::*;
-
-#[doc(hidden)]
-pub use crate::http::{self, admin};
-
-pub mod schema_registry {
-    #[doc(hidden)]
-    pub use crate::http::schema_registry::{LEVEL_VARIABLE, VARIABLE, bind, front, open};
-    pub use ottla_server::server::schema_registry::*;
-}

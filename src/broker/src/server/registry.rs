@@ -7,16 +7,11 @@
 //! The table is in this crate so that handlers and their codecs are compiled here, for size, unless they are marked
 //! `#[frequent]` (`handlers/support/macros.rs`).
 
-#[doc(hidden)]
-pub use super::context::Permissions as Rights;
 pub use super::context::{API_VERSIONS_KEY, AWAITED_KEYS, Api, ENVELOPE_KEY, FETCH_KEY, PRODUCE_KEY, WAITING_KEYS};
-#[allow(deprecated)]
-pub use super::dispatch::typed;
 pub use super::dispatch::{Found, lacks, refused};
 pub use super::reply::{HandlerFuture, Reply};
 pub use super::routing::{api_versions_fallback, find};
 use super::{dispatch, handlers};
-use ottla_metadata::acl::{Operation, ResourceType};
 
 /// Every API that is implemented, by key.
 #[cfg(not(test))]
@@ -114,13 +109,6 @@ const TABLE: &[Api] = &[
     handlers::streams_group_topology_description_update::API,
     handlers::unregister_controller::API,
 ];
-
-/// Whether the table says that an API needs a permission.
-#[doc(hidden)]
-pub fn names_right(key: i16, operation: Operation, resource_type: ResourceType) -> bool {
-    let mut all = APIS.iter().chain([&handlers::peer::API, &handlers::schema_call::API]);
-    all.any(|api| api.key == key && api.permissions().contains(&(operation, resource_type)))
-}
 
 pub fn by_key(key: i16) -> Option<&'static Api> {
     dispatch::by_key(APIS, key)

@@ -16,7 +16,6 @@ pub fn partition_of_key(key: &[u8], partitions: usize) -> usize {
 }
 
 /// The default partitioner of librdkafka.
-#[doc(hidden)]
 pub fn partition_by_crc32(key: &[u8], partitions: usize) -> usize {
     let mut crc = flate2::Crc::new();
     crc.update(key);
@@ -24,12 +23,10 @@ pub fn partition_by_crc32(key: &[u8], partitions: usize) -> usize {
 }
 
 /// The default partitioner of Sarama.
-#[doc(hidden)]
 pub fn partition_by_fnv1a(key: &[u8], partitions: usize) -> usize {
     fnv1a(key).cast_signed().unsigned_abs() as usize % partitions
 }
 
-#[doc(hidden)]
 pub fn fnv1a(bytes: &[u8]) -> u32 {
     bytes.iter().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193))
 }

@@ -85,9 +85,6 @@ pub enum VoterStatus {
     Member,
 }
 
-#[doc(hidden)]
-pub use VoterStatus as Standing;
-
 impl VoterStatus {
     fn from_number(number: u8) -> Result<VoterStatus, WireError> {
         match number {

@@ -29,9 +29,6 @@ pub struct GroupCounts {
     pub offsets: usize,
 }
 
-#[doc(hidden)]
-pub use GroupCounts as Census;
-
 /// How far one group has read, for the metrics of lag.
 #[derive(Debug)]
 pub struct Progress {

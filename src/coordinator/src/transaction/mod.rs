@@ -137,7 +137,6 @@ impl TransactionCoordinator {
     }
 
     /// In strict mode, delays the markers, and rejects a client's next request for the id until they are due.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_strictness(self, strictness: Strictness) -> TransactionCoordinator {
         let markers_delay_ms = if strictness.allows(Leniency::ImmediateMarkers) { 0 } else { STRICT_MARKERS_DELAY_MS };

@@ -20,7 +20,6 @@ const UUID_LENGTHS: [usize; 5] = [8, 4, 4, 4, 12];
 
 /// The client ids that a reader may see. Libraries derive them from group ids, transactional ids and application ids, in
 /// too many ways to recognise them.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientIds {
     All,

@@ -28,7 +28,6 @@ pub fn diagnose(nodes: &[Observations], coverage: Coverage) -> Vec<Diagnosis> {
 }
 
 /// What the rules have found in each topic and group.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Cases(Vec<merge::Case>);
 

@@ -190,7 +190,6 @@ impl BatchBuilder {
 
     /// Continues with a builder that compresses records as they are appended. Call this before adding records.
     /// `uncompressed_bytes` is an upper estimate of the batch's size, for which an uncompressed batch allocates at once.
-    #[doc(hidden)]
     pub fn streaming(self, uncompressed_bytes: usize) -> StreamingBuilder {
         let capacity = if self.compression == Compression::None { uncompressed_bytes } else { 0 };
         StreamingBuilder { writer: RecordWriter::new(self.compression, i32::MAX as usize, capacity), header: self }
@@ -275,7 +274,6 @@ impl BatchBuilder {
 
 /// Builds a batch of at least one record in reserved memory, which does not depend on its decompressed size.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct StreamingBuilder {
     /// The builder of the header, which counts the records. Their bytes go to `writer`.
     pub(super) header: BatchBuilder,

@@ -213,7 +213,6 @@ impl Upgraded {
 }
 
 /// Encodes a legacy message. Only tests write this format.
-#[doc(hidden)]
 pub fn message(
     (magic, offset): (u8, i64),
     timestamp: i64,

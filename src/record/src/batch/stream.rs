@@ -10,7 +10,6 @@
 
 mod pieces;
 
-#[doc(hidden)]
 pub use pieces::{LargeRecord, StreamedRecord, walk};
 
 use super::record::{

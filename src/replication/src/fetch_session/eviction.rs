@@ -17,7 +17,6 @@ pub(super) const SEARCH_INTERVAL_MS: u64 = 1_000;
 impl<H: Clone> FetchSessions<H> {
     /// Makes the sessions of a closed connection the first to be evicted. They are not closed yet, because a client may
     /// continue its session on another connection.
-    #[doc(hidden)]
     pub fn on_disconnected(&self, connection: usize) {
         let of_connection = (connection, 0)..=(connection, i32::MAX);
         let ids = Vec::from_iter(lock(&self.by_connection).range(of_connection).map(|(_, id)| *id));
@@ -31,7 +30,6 @@ impl<H: Clone> FetchSessions<H> {
     }
 
     /// Closes abandoned sessions. They do not count as evictions, which indicate a cache that is too small.
-    #[doc(hidden)]
     pub fn expire(&self, now: Now) {
         for shard in &self.shards {
             for (id, _) in shard.entries().iter().filter(|(_, entry)| entry.is_expired(now)) {

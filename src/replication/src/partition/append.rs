@@ -42,7 +42,6 @@ impl<P, F: FetchWait> Partition<P, F> {
     }
 
     /// As [`Partition::append`], without moving the appends, which are large. It leaves `appends` empty.
-    #[doc(hidden)]
     pub fn append_all(&mut self, appends: &mut SmallVec<[PartitionAppend<P>; 1]>, now: Now) -> Vec<(P, AppendResult)> {
         let Role::Leader(leader) = &self.role else {
             return appends.drain(..).map(|w| (w.token, Err(AppendFailure::NotLeader))).collect();

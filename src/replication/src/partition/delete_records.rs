@@ -11,14 +11,12 @@ use ottla_storage::log::{DeletedPrefix, LogError};
 impl<P, F: FetchWait> Partition<P, F> {
     /// Deletes the records below `offset`, which must not exceed the high watermark. Does nothing unless this replica
     /// leads.
-    #[doc(hidden)]
     pub fn delete_records(&mut self, offset: i64) -> Result<(), LogError> {
         let Role::Leader(leader) = &self.role else { return Ok(()) };
         self.log.delete_prefix(DeletedPrefix { end_offset: offset, leader_epoch: leader.epoch })
     }
 
     /// Handles a follower's report of what an earlier leader has deleted.
-    #[doc(hidden)]
     pub fn on_follower_deleted(&mut self, follower: i32, prefix: DeletedPrefix) {
         let Role::Leader(leader) = &mut self.role else { return };
         if !leader.followers.contains_key(&follower) || !(0..leader.epoch).contains(&prefix.leader_epoch) {

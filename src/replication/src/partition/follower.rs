@@ -118,7 +118,6 @@ impl<P, F: FetchWait> Partition<P, F> {
     }
 
     /// Applies the leader's response to a fetch from `asked`, with the report that the leader has sent, if any.
-    #[doc(hidden)]
     pub fn on_fetched_with_report(
         &mut self,
         asked: &FetchPosition,

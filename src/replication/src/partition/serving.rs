@@ -38,7 +38,6 @@ impl PartitionView {
 
     /// Returns what a follower needs to detect whether it has missed tombstones or markers. A topic that is no longer
     /// compacted still reports those that were removed.
-    #[doc(hidden)]
     pub fn compaction_report(&self) -> Option<CompactionReport> {
         Some(self.log.compaction).filter(|report| self.is_compacted || report.purged_end > 0)
     }

@@ -15,7 +15,6 @@ pub const OPEN_EPOCH: i32 = 0;
 pub const CLOSE_EPOCH: i32 = -1;
 
 /// The memory of one partition in a session, including spare capacity.
-#[doc(hidden)]
 pub const PARTITION_BYTES: usize = 128;
 
 /// A topic's id, and a partition's number.
@@ -64,7 +63,6 @@ impl ShareSessions {
     }
 
     /// Returns the memory of the sessions' partitions.
-    #[doc(hidden)]
     pub fn used_bytes(&self) -> usize {
         self.partitions * PARTITION_BYTES
     }

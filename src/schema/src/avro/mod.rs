@@ -101,13 +101,11 @@ impl Language for Schema {
 
 impl Schema {
     /// Like [`Language::decode`], for a part of the record or with a lower limit.
-    #[doc(hidden)]
     pub fn decode_to(&self, payload: &[u8], extent: Extent) -> Result<DecodedText, Invalid> {
         decode::record(&self.types, self.root, payload, Style::Readable, extent)
     }
 
     /// Like [`Language::identity`], but equal only for schemas that Confluent's registry takes for the same.
-    #[doc(hidden)]
     pub fn identity_as_confluent(&self) -> Result<String, Invalid> {
         print::text(&self.types, self.root, HashSet::new(), Form::Sorted)
     }
@@ -118,7 +116,6 @@ impl Schema {
     }
 
     /// Rejects names, namespace parts and symbols that break the specification, as Java's strict name validator does.
-    #[doc(hidden)]
     pub fn check_names(&self) -> Result<(), Invalid> {
         let check = |name: &str| {
             let is_allowed = |c: char| c == '_' || c.is_ascii_alphanumeric();
@@ -153,7 +150,6 @@ impl Schema {
     }
 
     /// Like [`Schema::encode_readable`], but truncates a time to the precision of its type, as serializers do.
-    #[doc(hidden)]
     pub fn encode_truncating_times(&self, json: &str) -> Result<Option<Vec<u8>>, Invalid> {
         readable::record(&self.types, self.root, json, ExtraDigits::Truncate)
     }

@@ -37,9 +37,7 @@ use ottla_base::pattern::Searches;
 use self::compare::Policy;
 use self::node::Graph;
 pub use self::rewrite::rewrite;
-#[doc(hidden)]
 pub use self::rewrite::rewrite_connect;
-#[doc(hidden)]
 pub use self::vocabulary::{Symbols, Vocabulary};
 use crate::json_text::{self, Dialect, Json, Keys};
 use crate::memory::Memory;
@@ -119,7 +117,6 @@ impl Language for Schema {
 
 impl Schema {
     /// Like [`Language::decode`], for a part of the record or with a lower limit.
-    #[doc(hidden)]
     pub fn decode_to(&self, payload: &[u8], extent: Extent) -> Result<DecodedText, Invalid> {
         let bytes_max = if let Extent::Whole(bytes) = extent { bytes } else { DECODED_BYTES_MAX };
         if payload.len() > bytes_max {
@@ -140,7 +137,6 @@ impl Schema {
     }
 
     /// Like [`Schema::encode`], but adds nothing. Every writer uses this: in Confluent's tools, only readers see defaults.
-    #[doc(hidden)]
     pub fn encode_as_given(&self, json: &str) -> Result<String, Invalid> {
         self.validated(json, validate::Defaults::Omitted)
     }
@@ -163,7 +159,6 @@ impl Schema {
     }
 
     /// The first call builds the result without reserving memory, so a node must not use it.
-    #[doc(hidden)]
     pub fn vocabulary(&self) -> &Vocabulary {
         self.vocabulary.get_or_init(|| Box::new(Vocabulary::of(&self.graph)))
     }
@@ -180,7 +175,6 @@ impl Schema {
     }
 
     /// Like [`Language::differences`], with exactly the verdict of Confluent's registry.
-    #[doc(hidden)]
     pub fn differences_as_confluent(
         &self,
         writer: &Schema,
@@ -197,7 +191,6 @@ impl Schema {
     }
 
     /// Rejects the spellings that only Ottla understands, and Confluent's registry does not.
-    #[doc(hidden)]
     pub fn check_as_confluent(&self) -> Result<(), Invalid> {
         structural::spellings::check(&self.graph, structural::draft_of(&self.document))
     }

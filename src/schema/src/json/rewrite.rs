@@ -16,7 +16,6 @@ pub fn rewrite(payload: &[u8], rewriter: &mut dyn Rewriter) -> Result<Vec<u8>, U
 }
 
 /// Like [`rewrite`], but in Kafka Connect's envelope, at any depth, the schema stays and gives the payload its types.
-#[doc(hidden)]
 pub fn rewrite_connect(payload: &[u8], rewriter: &mut dyn Rewriter) -> Result<Vec<u8>, Unreadable> {
     walk(payload, rewriter, true)
 }

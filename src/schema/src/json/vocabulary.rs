@@ -11,7 +11,6 @@ use crate::{Invalid, Work, json_text};
 /// The cost of remembering one value. It bounds the memory if many properties refer to one large `enum`.
 const VALUE_STEPS: usize = 10;
 
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct Vocabulary {
     declared: HashMap<String, Symbols>,
@@ -20,7 +19,6 @@ pub struct Vocabulary {
 }
 
 /// Maps each allowed value to the least one of its `enum`.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct Symbols {
     pub strings: HashMap<String, String>,

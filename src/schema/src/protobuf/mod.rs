@@ -10,7 +10,6 @@
 
 mod compare;
 mod compare_confluent;
-#[doc(hidden)]
 pub mod confluent;
 mod constant;
 mod decode;
@@ -139,7 +138,6 @@ impl Language for Schema {
 impl Schema {
     /// Like [`Language::differences`], with exactly the verdict of Confluent's registry. The text of a difference says
     /// if the change is harmless.
-    #[doc(hidden)]
     pub fn differences_as_confluent(&self, writer: &Schema, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
         compare_confluent::differences(&self.pool, &writer.pool, work)
     }
@@ -180,7 +178,6 @@ impl Schema {
     }
 
     /// Like [`Schema::encode`], but a `Timestamp` may have any form that a person types.
-    #[doc(hidden)]
     pub fn encode_readable(&self, message: Option<&str>, json: &str) -> Result<Vec<u8>, Invalid> {
         encode::record(&self.pool, message, json, ottla_base::typed_time::zoned)
     }
@@ -201,7 +198,6 @@ impl Schema {
     }
 
     /// Like [`Schema::decode_as`], for a part of the record or with a lower limit.
-    #[doc(hidden)]
     pub fn decode_to(&self, payload: &[u8], style: Style, extent: Extent) -> Result<DecodedText, Invalid> {
         decode::record(&self.pool, payload, style, extent)
     }

@@ -14,7 +14,6 @@ mod proxy;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
 pub use pauses::PAUSE_MAX;
 pub(crate) use pauses::Pauses;
 pub use proxy::Proxies;
@@ -137,7 +136,6 @@ impl Client {
 
     /// Runs requests of this client on a thread and a runtime of their own, because the caller may be inside a runtime
     /// already.
-    #[doc(hidden)]
     pub fn block_on<T: Send>(&self, requests: impl Future<Output = T> + Send) -> io::Result<T> {
         let call = || -> io::Result<_> {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build()?;
@@ -163,14 +161,12 @@ impl Client {
     }
 
     /// Returns how much longer the server of `url` wants no requests.
-    #[doc(hidden)]
     pub fn pause_left(&self, url: &Url) -> Duration {
         self.pauses.as_ref().map_or(Duration::ZERO, |pauses| pauses.left(url, Instant::now()))
     }
 
     /// Waits until the server of `url` accepts requests, and returns the rest of `time_max`. Fails as soon as it is known
     /// that no time would be left.
-    #[doc(hidden)]
     pub async fn wait_for_server(&self, url: &Url, time_max: Duration) -> Result<Duration, Failure> {
         let begun = Instant::now();
         // The responses to requests in flight can extend the pause.
@@ -248,7 +244,6 @@ impl From<reqwest::Error> for Failure {
 
 impl Failure {
     /// Whether the server's certificate was rejected, so that the request was not sent.
-    #[doc(hidden)]
     pub fn is_of_certificate(&self) -> bool {
         self.why.contains("invalid peer certificate")
     }

@@ -12,7 +12,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The longest pause that a server can ask for. Rate limits are commonly counted per minute.
-#[doc(hidden)]
 pub const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The current format of HTTP's dates, and the two obsolete ones that a recipient must accept.
 const DATE_FORMATS: [&str; 3] = ["%a, %d %b %Y %H:%M:%S GMT", "%A, %d-%b-%y %H:%M:%S GMT", "%a %b %e %H:%M:%S %Y"];

@@ -120,13 +120,11 @@ impl Client {
     }
 
     /// Whether the client logs in to Amazon MSK with IAM, by either mechanism.
-    #[doc(hidden)]
     pub fn is_aws(&self) -> bool {
         matches!(*self.secret, Secret::Aws(_))
     }
 
     /// Returns a warning if a renewal of AWS credentials has failed since the last call.
-    #[doc(hidden)]
     pub fn take_warning(&self) -> Option<String> {
         let Secret::Aws(login) = &*self.secret else { return None };
         login.source.take_warning()

@@ -9,7 +9,6 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
 /// The names of the properties that describe a grant.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct Grant {
     pub url: &'static str,

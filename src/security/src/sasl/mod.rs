@@ -5,7 +5,6 @@
 //! classes, and `gssapi` is Kerberos on a listener. `syntax` has the additional checks of strict mode. `grant`
 //! configures how tokens are fetched, and `aws` is a tool's login to Amazon MSK.
 
-#[doc(hidden)]
 pub mod aws;
 mod client;
 mod grant;
@@ -23,13 +22,11 @@ mod tests;
 mod tokens;
 
 pub use client::{Attempt, Client};
-#[doc(hidden)]
 pub use grant::Grant;
 pub use gssapi::{BEFORE_CONTENTS, Replays};
 pub use scram::Credential;
 pub use server::{Accounts, Exchange, Identity, Refusal, Server, Step, Token};
 pub use strimzi::{Inquiry, PRINCIPAL_BUILDER as STRIMZI_PRINCIPAL_BUILDER};
-#[doc(hidden)]
 pub use tokens::Tokens;
 
 use crate::{Keys, Result};

@@ -187,14 +187,12 @@ impl Server {
     }
 
     /// Whether OAUTHBEARER accepts unsigned tokens, with which anyone can log in as any user.
-    #[doc(hidden)]
     pub fn accepts_unsigned_tokens(&self) -> bool {
         self.enabled.iter().any(|enabled| matches!(&enabled.check, Check::Tokens(tokens) if tokens.is_unsecured()))
     }
 
     /// Continues, with this server's settings, an exchange that an earlier server may have begun. Returns `false` if
     /// its mechanism has been disabled, or was reconfigured after it had processed a message.
-    #[doc(hidden)]
     pub fn adopt(&self, exchange: &mut Exchange) -> bool {
         let Some(enabled) = self.enabled.iter().find(|it| it.mechanism == exchange.enabled.mechanism) else {
             return false;

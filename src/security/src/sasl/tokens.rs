@@ -22,7 +22,6 @@ const BACKOFF_MAX: Duration = Duration::from_secs(10);
 /// The least time between two fetches while there is a token.
 const PAUSE: Duration = Duration::from_secs(1);
 
-#[doc(hidden)]
 pub struct Tokens {
     shared: Arc<Shared>,
     /// Wakes the thread, which ends when this is dropped. `None` until the first login.

@@ -8,8 +8,6 @@
 
 use super::Connection;
 use super::fetched::{Key, Response};
-#[allow(deprecated)]
-pub use crate::compat::log_range;
 use crate::errors::error_of;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::StrBytes;

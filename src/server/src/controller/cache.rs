@@ -128,7 +128,6 @@ impl MetadataCache {
         self.watcher.get_or_init(|| Watcher(Box::new(watcher)));
     }
 
-    #[doc(hidden)]
     pub fn on_committed(&self, image: &MetadataImage, changes: &Changes) {
         if let Some(Watcher(watcher)) = self.watcher.get() {
             watcher(image, changes);

@@ -43,9 +43,6 @@ pub enum ControllerKind {
     EarlierOttla,
 }
 
-#[doc(hidden)]
-pub use ControllerKind as Kind;
-
 #[derive(Debug)]
 pub(super) struct Link {
     pub kind: ControllerKind,

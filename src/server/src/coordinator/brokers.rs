@@ -62,7 +62,6 @@ impl Brokers {
     }
 
     /// Like [`Brokers::ask`], but fails with MESSAGE_TOO_LARGE before it reads a response of more than `bytes_max`.
-    #[doc(hidden)]
     pub async fn ask_within<R: Request>(
         &self,
         broker: i32,

@@ -30,7 +30,6 @@ enum Writing {
 
 impl Transactions {
     /// Reports the markers that this node writes to its record activity.
-    #[doc(hidden)]
     pub fn report_markers_to(&self, recorder: &Arc<Recorder>) {
         self.activity.get_or_init(|| Arc::clone(recorder));
     }

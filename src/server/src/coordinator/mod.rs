@@ -13,7 +13,6 @@ pub mod groups;
 mod markers;
 pub mod persister;
 pub mod producing;
-pub mod re2;
 pub mod schemas;
 pub mod shards;
 pub mod share_states;

@@ -58,7 +58,6 @@ impl Budget {
     }
 
     /// Creates a budget that the node's memory limit has lowered from `ceiling` to `limit`.
-    #[doc(hidden)]
     pub fn lowered(limit: usize, ceiling: usize) -> Arc<Budget> {
         Arc::new(Budget {
             limit: limit.max(1),

@@ -4,7 +4,6 @@
 
 pub mod budget;
 pub mod connection_limits;
-#[doc(hidden)]
 pub mod disk_reads;
 pub mod quotas;
 pub mod unauthenticated;
@@ -15,7 +14,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 static CORES_MAX: AtomicUsize = AtomicUsize::new(usize::MAX);
 
 /// Lowers [`cores`] for the whole process, because the threads and buffers of each core take memory.
-#[doc(hidden)]
 pub fn limit_cores(cores_max: usize) {
     CORES_MAX.store(cores_max.max(1), Ordering::Relaxed);
 }

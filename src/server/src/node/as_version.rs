@@ -3,8 +3,6 @@
 //! They are those of the release's last patch version in its default configuration. A request that is too new closes
 //! the connection. Requests between brokers and controllers are not restricted.
 
-#[doc(hidden)]
-pub use crate::earlier_releases::is_of_earlier_broker;
 use ottla_base::strict::Strictness;
 use ottla_metadata::features::KAFKA_VERSION;
 use ottla_protocol::generated::releases::RELEASES;

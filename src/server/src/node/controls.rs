@@ -56,13 +56,11 @@ impl Controls {
     }
 
     /// Makes every change visible to clients.
-    #[doc(hidden)]
     pub fn end_races(&self) {
         self.races.get().into_iter().for_each(|races| races.lock().end_all());
     }
 
     /// Begins the next test's faults and races.
-    #[doc(hidden)]
     pub fn reset_chaos(&self, now_ms: i64) {
         self.chaos.iter().for_each(|chaos| chaos.reset(now_ms));
         self.races.get().into_iter().for_each(|races| races.lock().reset());

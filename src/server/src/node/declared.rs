@@ -2,13 +2,9 @@
 //!
 //! The submodules do the work for each byte of a seed. They are in this crate because it is optimised for speed.
 
-#[doc(hidden)]
 pub mod blocks;
-#[doc(hidden)]
 pub mod entry;
-#[doc(hidden)]
 pub mod scan;
-#[doc(hidden)]
 pub mod spool;
 
 use ottla_base::config::{TopicOverrides, keys};
@@ -25,18 +21,14 @@ pub struct Seeding {
     is_pending: AtomicBool,
     finished: Notify,
     /// Set only with `--test-controls`: other nodes free the records after startup.
-    pub declared: OnceLock<Arc<Declared>>,
     seed: OnceLock<Arc<Seed>>,
 }
 
 impl Seeding {
-    #[doc(hidden)]
     pub fn keep_for_resets(&self, seed: &Arc<Seed>) {
         self.seed.get_or_init(|| Arc::clone(seed));
-        self.declared.get_or_init(|| Arc::clone(&seed.declared));
     }
 
-    #[doc(hidden)]
     pub fn kept(&self) -> Option<Arc<Seed>> {
         self.seed.get().cloned()
     }
@@ -63,8 +55,7 @@ impl Seeding {
     }
 }
 
-/// Declarations whose records are in a spool instead of [`Topic::records`].
-#[doc(hidden)]
+/// Declarations, and their records in a temporary file.
 #[derive(Debug, Default)]
 pub struct Seed {
     pub declared: Arc<Declared>,
@@ -94,11 +85,10 @@ impl Seed {
 
     /// Whether anything must be written after the topic is created.
     pub fn has_content(&self, topic: &Topic) -> bool {
-        self.record_count(topic) > 0 || topic.has_content()
+        self.record_count(topic) > 0 || topic.has_fixed_offsets()
     }
 }
 
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Content {
     pub records: Arc<blocks::Blocks>,
@@ -135,8 +125,6 @@ pub struct Topic {
     pub partitions: Option<i32>,
     pub replicas: Option<i16>,
     pub config: TopicOverrides,
-    /// Filled only by `seed::load`. A node keeps the records in a temporary file instead.
-    pub records: Vec<Record>,
     /// Whether the topic is from `KAFKA_CREATE_TOPICS`, which never keeps a node from starting.
     pub is_optional: bool,
     /// With `keep_offsets`, the log start and end offsets of the partitions that do not end at 0.
@@ -146,11 +134,6 @@ pub struct Topic {
 }
 
 impl Topic {
-    /// Whether anything must be written after the topic is created.
-    pub fn has_content(&self) -> bool {
-        !self.records.is_empty() || self.has_fixed_offsets()
-    }
-
     /// Whether the declaration names offsets, which are valid only in a new topic.
     pub fn has_fixed_offsets(&self) -> bool {
         self.kept_offsets.is_some() || !self.groups.is_empty()

@@ -34,13 +34,11 @@ impl Node {
         self.rejections.successes.lock().insert(success, self.clock.now().wall_ms);
     }
 
-    #[doc(hidden)]
     pub fn listed_successes(&self) -> Successes<i64> {
         self.rejections.successes.lock().clone()
     }
 
     /// Starts a new list, at a reset. The next test's successes do not resolve the failures of this one.
-    #[doc(hidden)]
     pub fn forget_failures(&self) {
         self.rejections.with_retries(|retries| *retries = Default::default());
         *self.rejections.successes.lock() = Successes::default();
@@ -48,7 +46,6 @@ impl Node {
     }
 
     /// Records a client's call to the schema registry. The call's body is not needed.
-    #[doc(hidden)]
     pub fn note_registry_call(&self, call: &Call, reply: &Reply) {
         self.observer.iter().for_each(|observer| observer.activity().on_registry_call());
         if !self.is_tapped() {

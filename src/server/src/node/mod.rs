@@ -19,19 +19,15 @@ mod failures;
 mod first_use;
 pub mod leader_move;
 pub mod lifecycle;
-#[doc(hidden)]
 pub mod memory;
 pub mod observer;
 pub mod progress;
-#[doc(hidden)]
 pub mod races;
-#[doc(hidden)]
 pub mod redpanda;
 pub mod schema_verdicts;
 pub mod shares;
 pub mod spill_file;
 mod streams_topics;
-#[doc(hidden)]
 pub mod strict_notice;
 pub mod topics;
 

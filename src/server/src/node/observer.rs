@@ -20,7 +20,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Names a directory. If it exists when the node stops, the node writes its observations there, for `ottla run`.
 pub const DIR_VARIABLE: &str = "OTTLA_OBSERVATIONS_DIR";
 /// The extension of the file in that directory that has a node's record activity.
-#[doc(hidden)]
 pub const ACTIVITY_EXTENSION: &str = "activity";
 /// A connection is examined again after this time, so that a mistake that lasts stays among the recent diagnoses.
 const WATCH_MS: u64 = 30 * 60_000;
@@ -84,7 +83,6 @@ impl Observer {
         })
     }
 
-    #[doc(hidden)]
     pub fn activity(&self) -> &Arc<Recorder> {
         &self.activity
     }

@@ -147,7 +147,6 @@ impl SchemaVerdicts {
     }
 
     /// Frees the verdicts that are too old to be used.
-    #[doc(hidden)]
     pub fn expire(&self, now: Instant) {
         let mut verdicts = self.verdicts.lock();
         verdicts.known.retain(|_, (asked, _)| now < *asked + ACCEPTED_TIME_MAX);

@@ -54,7 +54,6 @@ struct Attempt {
 
 impl Node {
     /// Returns whether a Metadata request may create a missing topic.
-    #[doc(hidden)]
     pub fn auto_creates_topics(&self) -> bool {
         super::redpanda::auto_create_override(&self.config, &self.metadata.image())
             .unwrap_or(self.config.auto_create_topics_enable)
@@ -113,7 +112,6 @@ impl Node {
     }
 
     /// Waits until this node has the topics that were created through other nodes, at most as long as for a creation.
-    #[doc(hidden)]
     pub async fn wait_for_existing_topics(&self) {
         let wait = self.creation_wait();
         let decided = self.controller.last_decided(wait).await;

@@ -6,8 +6,6 @@
 //! Invariant: a change that was published before its mark is either seen by the check that follows a wait, or makes the
 //! next wait return at once.
 
-#[allow(deprecated)]
-pub use crate::compat::EarliestDeadline;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
 

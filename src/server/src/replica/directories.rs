@@ -296,7 +296,6 @@ impl Directories {
     }
 
     /// Records the failure of a metadata directory that is not a log directory. The node stops.
-    #[doc(hidden)]
     pub fn report_metadata_dir(&self, failure: &StorageError) {
         if self.state.lock().on_metadata_dir_failure() {
             error!(

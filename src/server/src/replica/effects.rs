@@ -89,11 +89,6 @@ pub struct EffectRunner {
     changed: Notify,
     /// Marked whenever a partition's view or recovery point changes.
     pub changes: Arc<Changes>,
-    /// The earliest time at which the `flush.ms` of a log expires.
-    #[doc(hidden)]
-    #[deprecated(note = "each log has its own timer, and is flushed automatically")]
-    #[allow(deprecated)]
-    pub flush_deadline: super::changes::EarliestDeadline,
     pub isr_proposals: Latest<IsrProposal>,
     pub log_reports: Latest<Option<LogReport>>,
     /// Followers whose fetch position has changed without a response from their leader.
@@ -178,8 +173,6 @@ impl EffectRunner {
             removals: Mutex::default(),
             changed: Notify::new(),
             changes: Arc::new(Changes::new()),
-            #[allow(deprecated)]
-            flush_deadline: Default::default(),
             isr_proposals: Latest::default(),
             log_reports: Latest::default(),
             moved_followers: Latest::default(),
@@ -233,8 +226,6 @@ impl EffectRunner {
 
     /// Starts a task that sets `has_fired` at `due_mono_ms`, and then tells the owner that a flush may be due.
     pub(super) fn flush_at(self: &Arc<Self>, key: Key, due_mono_ms: u64, has_fired: Arc<AtomicBool>) -> AbortHandle {
-        #[allow(deprecated)]
-        self.flush_deadline.add(due_mono_ms);
         let this = Arc::clone(self);
         let timer = async move {
             let delay_ms = this.owner().and_then(|owner| owner.flush_delay_ms(key)).unwrap_or(0);

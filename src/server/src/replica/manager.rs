@@ -224,25 +224,21 @@ impl ReplicaManager {
         Ok(manager)
     }
 
-    #[doc(hidden)]
     pub fn tail_cache(&self) -> &TailCache {
         &self.cache
     }
 
     /// Returns the memory of the cached recent batches. This visits every replica.
-    #[doc(hidden)]
     pub fn tail_cache_bytes_used(&self) -> usize {
         self.all().iter().map(|replica| replica.view().log.cached_bytes()).sum()
     }
 
     /// Returns the bytes of records that the fetchers have received and not written yet.
-    #[doc(hidden)]
     pub fn replica_fetch_bytes_used(&self) -> usize {
         self.fetch_budget.used_bytes.get()
     }
 
     /// Returns the bytes that all fetchers together ask for.
-    #[doc(hidden)]
     pub fn replica_fetch_bytes_max(&self) -> usize {
         self.fetch_budget.total_bytes()
     }

@@ -484,7 +484,6 @@ impl Replica {
     }
 
     /// Runs `read` on `log`. If that fails and segments have been deleted meanwhile, it starts over with a newer view.
-    #[doc(hidden)]
     pub fn read_log<T, E>(
         &self,
         log: &Arc<LogSnapshot>,

@@ -133,7 +133,6 @@ impl Security {
     }
 
     /// As [`Security::of_broker`], in the order of the setting `listeners`.
-    #[doc(hidden)]
     pub fn of_broker_in_order(&self, config: &BrokerConfig) -> Vec<(String, Option<Arc<Guard>>)> {
         let builders = self.builders.load();
         builders

@@ -25,9 +25,7 @@
 use crate::controller::peers::{FRAME_MAX, FromPeer};
 use crate::limits::budget::{Budget, RequestMemory, Reservation};
 use crate::server::context::{self, Api, ConnectionInfo, RequestContext};
-#[doc(hidden)]
-pub use crate::server::dispatch::memory_to_handle;
-use crate::server::dispatch::{Found, WORK_FACTOR};
+use crate::server::dispatch::{Found, WORK_FACTOR, memory_to_handle};
 use crate::server::input::{FREE_BYTES, FrameSize, Input};
 use crate::server::login::{Login, Taken};
 use crate::server::output::{Output, Part};

@@ -12,8 +12,6 @@ use super::context::{API_VERSIONS_KEY, Api, ConnectionInfo, Forwarding, Permissi
 use super::intercept::{self, OnResponse};
 use super::own_fields::Exchange;
 use super::reply::{HandlerFuture, Reply, throttle_time_in};
-#[allow(deprecated)]
-pub use crate::compat::typed;
 use crate::controller::envelope::Body;
 use bytes::Bytes;
 use kafka_protocol::protocol::{Decodable, Encodable};

@@ -23,7 +23,6 @@ use tracing::{error, info};
 
 const LOGGER: &str = "kafka.network.DataPlaneAcceptor";
 /// Kafka's words for a port that is taken. Scripts look for them, and musl has others.
-#[doc(hidden)]
 pub const ADDRESS_IN_USE: &str = "Address already in use";
 /// How long a listener that was removed may take to set its port free.
 const RELEASE_TIME_MAX: Duration = Duration::from_secs(1);

@@ -4,9 +4,7 @@
 //! As in Kafka, the response is sent first, with its throttle time. The connection is then muted for that time (see
 //! [`super::connection`]).
 
-#[doc(hidden)]
-pub use super::context::Spent;
-use super::context::{Api, ConnectionInfo, FETCH_KEY, RequestContext};
+use super::context::{Api, ConnectionInfo, FETCH_KEY, RequestContext, Spent};
 use super::output::Part;
 use super::reply::{Reply, errors_in, set_throttle_time};
 use ottla_protocol::api::PEER;

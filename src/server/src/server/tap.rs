@@ -6,8 +6,6 @@
 //! its connection (`ConnectionInfo::is_of_node`), never by its client id.
 
 use super::context::{API_VERSIONS_KEY, Api, RequestContext};
-#[doc(hidden)]
-pub use super::faults::FaultTarget as Met;
 pub use super::faults::{FaultTarget, Tap};
 use super::logged;
 use super::reply::{HandlerFuture, Reply};

@@ -326,7 +326,6 @@ pub fn on_time_skipped(node: &Arc<Node>) {
 
 /// Drops the share partitions that this broker no longer leads. Members stop asking for them, so a group that keeps its
 /// sessions would otherwise keep them for ever.
-#[doc(hidden)]
 pub fn drop_obsolete(node: &Node) {
     let handles: Vec<_> = node.shares.partitions.lock().values().cloned().collect();
     for handle in &handles {

@@ -16,16 +16,13 @@ pub const KIND_END: &str = ": ";
 pub const CAUSE_START: &str = "; cause: ";
 const CAUSE_CHARS_MAX: usize = 500;
 /// Begins a line that withdraws the earlier failures with the text that follows.
-#[doc(hidden)]
 pub const RESOLVED_START: &str = "A later request has resolved this: ";
 /// Begins a line with a request that has succeeded, and may have overcome a failure on another node.
-#[doc(hidden)]
 pub const SUCCESS_START: &str = "This has succeeded: ";
 /// Ends the kind of a failure that strict mode has caused.
 pub(crate) const STRICT_MARK: &str = " (--strict)";
 /// The API name of a call to the schema registry. Its `names` have the topic that a reader must be allowed to describe,
 /// and its `reason` has the subject or the id.
-#[doc(hidden)]
 pub const REGISTRY_API: &str = "SchemaRegistry";
 
 /// Whether failed requests are logged.
@@ -131,11 +128,9 @@ impl fmt::Display for Failure {
 
 /// The requests of one node that clients retry on any node after a first use, with the time of their last success.
 /// Each text has the form of a failure's, with the API as its kind.
-#[doc(hidden)]
 pub type Successes<Time> = Table<String, Time, 2_000>;
 
 /// Whether strict mode has caused a failure, and its client has later succeeded with the same request for its names.
-#[doc(hidden)]
 pub fn is_overcome<Time: Ord + Clone>(failure: &str, at: &Time, successes: &Successes<Time>) -> bool {
     let (kind, details) = failure.split_once(KIND_END).unwrap_or((failure, ""));
     let mut later = successes.iter().filter(|(_, time)| *time >= at);
@@ -192,7 +187,6 @@ impl<T: PartialEq, Time> Digest<T, Time> {
         }
     }
 
-    #[doc(hidden)]
     pub fn remove(&mut self, is_removed: impl Fn(&T) -> bool) {
         self.0.retain(|it| !is_removed(&it.what));
     }

@@ -366,7 +366,6 @@ impl Cleaning {
     }
 
     /// Returns the memory that the offset map has allocated.
-    #[doc(hidden)]
     pub fn map_bytes(&self) -> usize {
         self.map.allocated_bytes()
     }

@@ -75,7 +75,6 @@ impl Log {
 
     /// Closes the files permanently, because another log may rename or replace them. Reads of existing snapshots fail
     /// from now on, instead of opening a different file with the same name.
-    #[doc(hidden)]
     pub fn detach_segments(&mut self) {
         self.active.file = None;
         let deleted = std::mem::take(&mut *lock(&self.files.deleted));

@@ -188,7 +188,6 @@ impl Log {
     }
 
     /// Records that `leader_epoch` may have begun with an unclean election.
-    #[doc(hidden)]
     pub fn note_unclean_epoch(&mut self, leader_epoch: i32) {
         if leader_epoch > self.compaction.history.report.unclean_epoch {
             self.compaction.history.report.unclean_epoch = leader_epoch;
@@ -200,13 +199,11 @@ impl Log {
     }
 
     /// Describes the leader's log, before its batches are appended or replace this log.
-    #[doc(hidden)]
     pub fn set_source(&mut self, report: CompactionReport, high_watermark: i64, leader_epoch: i32) {
         self.compaction.source = Source { report, high_watermark, leader_epoch };
     }
 
     /// Forgets what the source has said about offsets beyond the log's end, because this replica now writes them.
-    #[doc(hidden)]
     pub fn forget_source(&mut self) {
         self.compaction.source = Source::unknown();
         let mut history = self.compaction.history;
@@ -267,7 +264,6 @@ impl Log {
     }
 
     /// Returns [`CompactionReport::cleaned_end`], with the last leader epoch to which it applies.
-    #[doc(hidden)]
     pub fn cleaned_end(&self) -> OffsetAndEpoch {
         let history = &self.compaction.history;
         OffsetAndEpoch { offset: history.report.cleaned_end, epoch: history.cleaned_epoch }
@@ -275,7 +271,6 @@ impl Log {
 
     /// Records that the log had all committed records at `wall_ms`, or drops that entry. The manifest is written at
     /// most eight times within `delete.retention.ms`.
-    #[doc(hidden)]
     pub fn set_caught_up(&mut self, wall_ms: Option<i64>) {
         let history = self.compaction.history;
         let delete_retention_ms = self.config.delete_retention_ms;
@@ -293,7 +288,6 @@ impl Log {
     /// Whether tombstones and markers beyond the log's end are too young to have been removed by `wall_ms`.
     /// `written_after_ms` is a time before they were written, if the caller knows one. Half of `delete.retention.ms`
     /// is left as a margin for differences between clocks.
-    #[doc(hidden)]
     pub fn is_within_delete_retention(&self, wall_ms: i64, written_after_ms: Option<i64>) -> bool {
         let caught_up = self.compaction.history.caught_up;
         let retention_ms = caught_up.map_or(i64::MAX, |it| it.delete_retention_ms).min(self.config.delete_retention_ms);

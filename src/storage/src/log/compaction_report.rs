@@ -2,7 +2,6 @@
 //! missed a tombstone or a transaction marker.
 
 /// The effect of compaction on a log, whether it ran on this replica or on one that the records were copied from.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CompactionReport {
     /// One past the last tombstone or marker that was removed.

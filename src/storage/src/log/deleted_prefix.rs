@@ -14,14 +14,12 @@ use super::{Log, LogError};
 
 impl Log {
     /// Returns the offset up to which `prefix` applies to the records of this log.
-    #[doc(hidden)]
     pub fn end_of_prefix(&self, prefix: DeletedPrefix) -> i64 {
         let later = self.epochs.entries().iter().find(|entry| entry.epoch > prefix.leader_epoch);
         prefix.end_offset.min(later.map_or(self.log_end_offset, |entry| entry.start_offset))
     }
 
     /// Raises the log start offset to the end of `prefix`, which must not exceed the high watermark, and records it.
-    #[doc(hidden)]
     pub fn delete_prefix(&mut self, prefix: DeletedPrefix) -> Result<(), LogError> {
         let raised = self.increment_log_start_offset(self.end_of_prefix(prefix));
         // The offset may have risen despite an error.
@@ -31,7 +29,6 @@ impl Log {
 
     /// Records the part of `prefix` that lies below the log start offset, unless a longer prefix is known. This deletes
     /// nothing.
-    #[doc(hidden)]
     pub fn record_deleted_prefix(&mut self, prefix: DeletedPrefix) {
         let prefix = prefix.up_to(self.log_start_offset);
         if prefix.extends(self.deleted_prefix()) {

@@ -215,7 +215,6 @@ impl Log {
     }
 
     /// Whether nothing was appended since the last retention pass, and files are open only because they are unsynced.
-    #[doc(hidden)]
     pub fn needs_idle_flush(&self) -> bool {
         if self.is_offline() || self.log_end_offset != self.end_at_last_retention {
             return false;
@@ -225,7 +224,6 @@ impl Log {
     }
 
     /// Asks for a flush if [`Self::needs_idle_flush`]. A later retention pass can then close the files.
-    #[doc(hidden)]
     pub fn flush_if_idle(&mut self) -> Result<(), StorageError> {
         if self.needs_idle_flush() {
             let request = self.flush_request_for(self.log_end_offset, FlushScope::Records)?;

@@ -66,7 +66,6 @@ mod unsynced;
 mod tests;
 
 pub use append::{AppendBatch, AppendInfo, AppendRequest, removed_offsets};
-#[doc(hidden)]
 pub use compaction_report::CompactionReport;
 pub use config::LogConfig;
 pub use epochs::{EpochCache, EpochEntry, OffsetAndEpoch};
@@ -75,7 +74,6 @@ pub use files::{file_name, offset_of_name};
 pub use flush::{FlushRequest, FlushToken};
 pub use integrity::findings::CheckCounts;
 pub use integrity::lost_offsets::LostOffsets;
-#[doc(hidden)]
 pub use integrity::manifest::DeletedPrefix;
 pub use integrity::manifest::InSync;
 pub use integrity::scrub::{Scrub, ScrubScope};
@@ -301,7 +299,6 @@ impl Log {
     }
 
     /// Sets the high watermark without any check, for simulations that plant a bug.
-    #[doc(hidden)]
     pub fn misplace_high_watermark(&mut self, high_watermark: i64) {
         self.high_watermark = high_watermark;
         self.snapshot = None;
@@ -393,7 +390,6 @@ impl Log {
 
     /// Fails if another program has deleted or replaced the segment that is being written. Appends to it would still
     /// succeed, and their records would be gone after a restart.
-    #[doc(hidden)]
     pub fn check_active_file(&self) -> Result<(), StorageError> {
         if !self.active.file.as_ref().is_some_and(|file| file.is_deleted()) {
             return Ok(());

@@ -312,7 +312,6 @@ impl LogSnapshot {
 
     /// Returns the end of the leading closed segments that lie below `offset` and are older than `retention_ms`, if
     /// there are any. A segment whose age cannot be read counts as young.
-    #[doc(hidden)]
     pub fn expired_end(&self, offset: i64, retention_ms: i64, wall_ms: i64) -> Option<i64> {
         let is_expired =
             |segment: &Segment| retention_ms >= 0 && segment.is_older_than(retention_ms, wall_ms).unwrap_or(false);

@@ -50,12 +50,10 @@ pub struct LogSnapshot {
     /// Offsets that cannot be read until they are repaired.
     pub lost: Arc<LostOffsets>,
     /// What DeleteRecords is known to have removed.
-    #[doc(hidden)]
     pub deleted_prefix: Option<DeletedPrefix>,
     /// Below this offset, compaction may have removed tombstones or transaction markers: here, or on the replica that
     /// this log was copied from.
     pub purged_end: i64,
-    #[doc(hidden)]
     pub compaction: CompactionReport,
     /// The log's generation, which changes with each truncation.
     pub(super) generation: u64,
@@ -115,7 +113,6 @@ impl LogSnapshot {
 
     /// Extends the result of [`Self::read`] to `max_bytes`, so that it may end with a partial batch. This changes only
     /// a read from memory, because a read from a file already does that.
-    #[doc(hidden)]
     pub fn fill(&self, plan: FetchPlan, max_bytes: u32, upper_bound: i64) -> Result<FetchPlan, ReadError> {
         let index = self.segments.binary_search_by_key(&plan.segment_base_offset, |it| it.base_offset);
         let (Some(PlanPart::Bytes(_)), Ok(index)) = (plan.parts.first(), index) else { return Ok(plan) };
@@ -129,7 +126,6 @@ impl LogSnapshot {
     }
 
     /// Returns a plan that reads the same bytes from their file, if `plan` has them in memory and the file can be opened.
-    #[doc(hidden)]
     pub fn uncached(&self, plan: FetchPlan) -> FetchPlan {
         let index = self.segments.binary_search_by_key(&plan.segment_base_offset, |it| it.base_offset);
         match (plan.parts.first(), index) {
@@ -357,7 +353,6 @@ impl LogSnapshot {
     }
 
     /// Returns the memory that the log takes in the cache of recent batches.
-    #[doc(hidden)]
     pub fn cached_bytes(&self) -> usize {
         self.tail.cached_bytes()
     }
@@ -450,7 +445,6 @@ impl LogSnapshot {
 
     /// Whether a segment has left the log since this view was taken. A failed read may then succeed with a newer view.
     /// This locks every segment, so call it only after a failure.
-    #[doc(hidden)]
     pub fn is_outdated(&self) -> bool {
         self.segments.iter().any(|segment| segment.is_retired())
     }
@@ -503,7 +497,6 @@ impl LogSnapshot {
     }
 
     /// Returns the offset after the last complete batch of `plan`, if that batch is recent enough to need no disk read.
-    #[doc(hidden)]
     pub fn recent_end_of(&self, plan: &FetchPlan) -> Option<i64> {
         self.tail.offset_before(plan.segment_base_offset, plan.position + plan.size)
     }

@@ -245,7 +245,6 @@ impl TailCache {
     }
 
     /// A paused cache admits no new batches.
-    #[doc(hidden)]
     pub fn set_paused(&self, is_paused: bool) {
         self.batch_limit.store(if is_paused { 0 } else { self.limit / 4 }, Ordering::Relaxed);
     }

@@ -14,7 +14,6 @@ pub mod names;
 pub mod scan;
 pub mod space;
 pub mod state;
-#[doc(hidden)]
 pub mod verified;
 
 pub use checkpoints::{CheckpointError, Offsets};

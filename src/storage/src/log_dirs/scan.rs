@@ -225,7 +225,6 @@ pub fn check_duplicate_logs(scans: &[LogDirScan]) -> Result<(), ScanError> {
 
 /// Rejects a partition that is live in two directories that were closed together. Both were in service then, so the node
 /// did not make the second copy. The metadata settles other duplicates (`log_manager::duplicates`).
-#[doc(hidden)]
 pub fn check_duplicates_of_clean_dirs(scans: &[LogDirScan]) -> Result<(), ScanError> {
     let mut clean: Vec<LogDirScan> =
         scans.iter().filter(|it| it.clean_shutdown != CleanShutdown::No).cloned().collect();

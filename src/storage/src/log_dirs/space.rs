@@ -9,9 +9,6 @@
 //! - No record of a user's topic is admitted into the margin.
 //! - A short directory stays short until 1.5 times the margin is free, so that its state does not flap.
 
-#[allow(deprecated)]
-pub use crate::compat::{admits_compaction, admits_copy, margin_bytes, resume_bytes};
-
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC, is_internal_topic};
 use ottla_base::storage::Space;
 

@@ -153,7 +153,6 @@ impl LogDirs {
     }
 
     /// Records the failure of a metadata directory that is not a log directory. Returns true the first time.
-    #[doc(hidden)]
     pub fn on_metadata_dir_failure(&mut self) -> bool {
         !std::mem::replace(&mut self.has_metadata_dir_failed, true)
     }
@@ -222,7 +221,6 @@ impl LogDir {
 
 /// Checks whether files can be created in `dir`. An error means that the directory must go offline, so a shortage of
 /// space or descriptors is none. Several threads may probe at once.
-#[doc(hidden)]
 pub fn probe_writable(storage: &dyn Storage, dir: &Path) -> Result<(), StorageError> {
     let path = dir.join(WRITE_PROBE_FILE);
     let unless =

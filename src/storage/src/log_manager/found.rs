@@ -68,7 +68,6 @@ impl KnownLog {
     }
 
     /// Whether this log has lost all its segments in `dir`. See [`has_no_segment`].
-    #[doc(hidden)]
     pub fn is_emptied(&self, storage: &dyn Storage, dir: &Path) -> bool {
         // An empty segment is no loss if all synced records lie below the log start offset.
         let has_synced_records = self.recovery_point > self.log_start_offset;
@@ -77,7 +76,6 @@ impl KnownLog {
 
     /// Whether a new log has failed with `error` before its directory `dir` was created. Only then may it be created
     /// elsewhere, because the next startup might not be able to tell which of two copies is current.
-    #[doc(hidden)]
     pub fn has_left_nothing(&self, storage: &dyn Storage, dir: &Path, error: &LogError) -> bool {
         let is_before_files =
             matches!(error.storage(), Some(StorageError::Io { path, .. }) if path.parent() != Some(dir));

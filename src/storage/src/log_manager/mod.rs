@@ -14,7 +14,6 @@
 //! - A log that metadata does not place here any more is removed when a record says so, and otherwise kept as a stray.
 
 pub mod checkpoints;
-#[doc(hidden)]
 pub mod duplicates;
 pub mod failed;
 pub mod found;

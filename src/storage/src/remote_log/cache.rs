@@ -168,7 +168,6 @@ impl<T> Default for WindowCache<T> {
 
 impl<T> WindowCache<T> {
     /// Creates a cache of `bytes_max`, in whole MiB from 1 MiB to [`CACHE_BYTES_MAX`].
-    #[doc(hidden)]
     pub fn with_bytes_max(bytes_max: usize) -> Self {
         let mib = bytes_max.clamp(1 << 20, CACHE_BYTES_MAX) >> 20;
         let [total, prefetched, lent, waiting] =
@@ -178,7 +177,6 @@ impl<T> WindowCache<T> {
         WindowCache { slots: BTreeMap::new(), loans: Vec::new(), loaded_bytes: 0, sizes }
     }
 
-    #[doc(hidden)]
     pub fn bytes_max(&self) -> usize {
         self.sizes.total
     }

@@ -38,5 +38,3 @@ pub use segments::RemoteSegments;
 pub use span::{Continuation, SPAN_BYTES, Span, loading_bytes};
 pub use tasks::{RemoteLogStats, Repair};
 pub use window::{AbortSearch, CorruptSegment, Cut, Window};
-#[doc(hidden)]
-pub use {CorruptSegment as Wrong, RemoteLogStats as Census, Repair as Mending};

@@ -24,7 +24,6 @@ const PROFILE_FETCH_TIME_MAX: Duration = Duration::from_secs(60);
 const RENEWAL_PAUSE: Duration = Duration::from_secs(30);
 
 /// Opens the named profile, or else the first source that this process has. Blocks until there is a key.
-#[doc(hidden)]
 pub fn aws_keys(profile: Option<&str>) -> Result<Box<dyn KeySource>, ConfigError> {
     match Source::open(&ottla_os::environment::variables(), profile) {
         Ok(source) => Ok(Box::new(source)),

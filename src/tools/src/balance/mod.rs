@@ -16,8 +16,6 @@ mod report;
 mod snapshot;
 mod throttles;
 
-#[allow(deprecated)]
-pub use crate::compat::balance::run;
 pub use plan::Policy;
 
 use crate::own_command;

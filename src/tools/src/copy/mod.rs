@@ -40,8 +40,6 @@ mod times;
 mod transfer;
 mod writer;
 
-#[allow(deprecated)]
-pub use crate::compat::copy::run;
 pub use options::{Extras, Options, Since, Slice, TopicPattern};
 
 use crate::console::schemas::registry::Registry;
@@ -65,7 +63,6 @@ use writer::{Output, Written};
 const NAME: &str = "copy";
 
 /// Runs the command to its end. Precondition: the caller is not inside a tokio runtime.
-#[doc(hidden)]
 pub fn run_with(options: &Options, extras: &Extras) -> ExitCode {
     if matches!((options.slice, extras.until), (Slice::Since(since), Some(until)) if until.0 <= since.0) {
         errln!("ottla {NAME}: --until must be later than --since. An age counts back from now: --since 3h --until 2h.");

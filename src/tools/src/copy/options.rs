@@ -22,7 +22,6 @@ pub struct Options {
 }
 
 /// The options that are not part of the released [`Options`].
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct Extras {
     pub until: Option<Since>,

@@ -73,7 +73,6 @@ impl fmt::Display for Cause {
 }
 
 /// A cause that makes the check incomplete, unless the user allows it.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failure {
     Permission,

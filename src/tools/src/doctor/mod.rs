@@ -17,10 +17,7 @@ mod rules;
 mod snapshot;
 pub(crate) mod text;
 
-#[allow(deprecated)]
-pub use crate::compat::doctor::run;
 pub use diagnoses::AdminUrl;
-#[doc(hidden)]
 pub use gaps::Failure;
 
 use crate::own_command;
@@ -54,7 +51,6 @@ pub enum Format {
 
 /// Runs the command to its end. Gaps with a cause in `allowed` do not change the exit code. Precondition: the caller is
 /// not inside a tokio runtime.
-#[doc(hidden)]
 pub fn run_with(options: &Options, allowed: &[Failure]) -> ExitCode {
     own_command::run(NAME, main(options, allowed))
 }

@@ -2,8 +2,6 @@
 //! The process keeps no state, and forwards every call to a broker.
 
 use super::port::{self, Peer, Service};
-#[allow(deprecated)]
-pub use crate::compat::open;
 use crate::http::Bound;
 use crate::http::binding::Acceptor;
 use crate::server::schema_registry::calls;
@@ -44,7 +42,6 @@ enum Failure {
 }
 
 /// Starts serving, and returns once a broker responds. An error carries a message for the user.
-#[doc(hidden)]
 pub async fn open_with(Bound { sockets, hosts, .. }: Bound, config: Config, strictness: Strictness) -> io::Result<()> {
     let front = Arc::new(Front { config, permits: Semaphore::new(CONNECTIONS_MAX), idle: Mutex::default() });
     tokio::spawn(boxed(port::accept(Acceptor::new(sockets)?, hosts, strictness, Arc::clone(&front))));

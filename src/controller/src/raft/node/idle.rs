@@ -16,7 +16,6 @@ impl RaftNode {
     }
 
     /// Counts the idle ticks that are due. Call it before other inputs, because they read and reset the count.
-    #[doc(hidden)]
     pub fn count_idle_ticks(&mut self, now: Now) {
         let Some(last) = self.last_tick_ms else { return };
         let ticks = (now.mono_ms.saturating_sub(last) / self.params.heartbeat_ms.max(1)).min(self.idle_ticks());

@@ -61,7 +61,6 @@ impl GroupCoordinator {
         }
     }
 
-    #[doc(hidden)]
     pub fn with_strictness(self, strictness: Strictness) -> GroupCoordinator {
         GroupCoordinator { strictness, ..self }
     }

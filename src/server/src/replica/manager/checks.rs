@@ -21,7 +21,6 @@ impl ReplicaManager {
     }
 
     /// Takes the replicas of a directory offline whose appends go to a deleted file.
-    #[doc(hidden)]
     pub fn check_active_files(self: &Arc<Self>, directory: usize) {
         for replica in self.all_in(directory).iter().filter(|replica| !self.directories.is_out_of_service(replica)) {
             // The node itself may have deleted the replica meanwhile.

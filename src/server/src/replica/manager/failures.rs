@@ -70,7 +70,6 @@ impl ReplicaManager {
     }
 
     /// Reports a disk error of a file that belongs to no open log.
-    #[doc(hidden)]
     pub fn directory_failed(&self, directory: usize, error: &StorageError) {
         match self.directories.report(directory, error) {
             Outcome::AsBefore | Outcome::BecameFull => {}

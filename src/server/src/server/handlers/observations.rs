@@ -5,8 +5,6 @@
 //!   part is unknown.
 //! - The caller needs CLUSTER_ACTION, and gets an empty response without it.
 
-#[allow(deprecated)]
-pub use crate::compat::read;
 use crate::node::Node;
 use crate::server::context::RequestContext;
 use crate::server::reply::Reply;
@@ -27,11 +25,9 @@ pub enum Part {
 }
 
 /// The number of the record activity, which follows those of [`Part`].
-#[doc(hidden)]
 pub const ACTIVITY_PART: u8 = 2;
 
 /// Returns the part with this number as JSON.
-#[doc(hidden)]
 pub async fn read_part(node: &Arc<Node>, part: u8) -> Option<Vec<u8>> {
     let _turn = TURNS.acquire().await.ok()?;
     let node = Arc::clone(node);

@@ -52,7 +52,6 @@ pub struct InSync {
 }
 
 /// Records that DeleteRecords has removed everything below `end_offset` that was written up to this leader epoch.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DeletedPrefix {
     pub end_offset: i64,

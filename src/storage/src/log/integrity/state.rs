@@ -289,7 +289,6 @@ impl Log {
     }
 
     /// Returns what DeleteRecords is known to have removed.
-    #[doc(hidden)]
     pub fn deleted_prefix(&self) -> Option<DeletedPrefix> {
         self.integrity.manifest.as_ref()?.deleted
     }

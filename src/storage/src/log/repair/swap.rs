@@ -27,7 +27,6 @@ impl Log {
     }
 
     /// Starts to collect the batches that will replace the entire log, whatever its cleanup policy is now.
-    #[doc(hidden)]
     pub fn begin_full_copy(&mut self, first_offset: i64) -> Result<Patch, LogError> {
         self.new_patch(first_offset, true)
     }

@@ -80,7 +80,6 @@ impl FetchPlan {
     }
 
     /// As [`FetchPlan::read_all`], but first reserves the memory, for which it may wait.
-    #[doc(hidden)]
     pub fn read_reserved(&self) -> Result<(Bytes, Reservation), StorageError> {
         let memory = Reservation::new(usize::try_from(self.size).unwrap_or(usize::MAX));
         let memory = memory.map_err(|denied| StorageError::new("segment", out_of_memory(denied)))?;

@@ -1,8 +1,4 @@
-//! Uses the Rust API as the programs written for earlier releases do. If a change breaks this code, it breaks theirs.
-
-mod aliases;
-mod cores;
-mod deprecated;
+//! Uses the Rust API that `docs/reference/rust-api.md` shows. If a change breaks this code, it breaks users' programs.
 
 use ottla_broker::boot::{Options, StartError, run_until_signal};
 use std::path::PathBuf;
