@@ -2,14 +2,14 @@
 
 use crate::configs::alter_request;
 use crate::fixture::*;
-use crate::released::{LAST_WITH_TIERED_TOPICS, of_cluster, options, unpack};
+use crate::formats::{LAST_WITH_TIERED_TOPICS, of_cluster, options, unpack};
 use ottla_broker::boot::start;
 use std::path::{Path, PathBuf};
 
 const KAFKA_STORAGE_ERROR: i16 = 56;
 
 fn released_directories() -> tempfile::TempDir {
-    unpack(&Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(LAST_WITH_TIERED_TOPICS))
+    unpack(&Path::new(env!("CARGO_MANIFEST_DIR")).join("formats").join(LAST_WITH_TIERED_TOPICS))
 }
 
 fn files_in(dir: &Path) -> Vec<PathBuf> {

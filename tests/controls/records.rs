@@ -1,7 +1,7 @@
 //! `/control/records`, `/control/start`, and what the test packages use of `/control/produce`.
 
 use super::*;
-use crate::released::of_cluster;
+use crate::formats::of_cluster;
 use crate::security::{SETTINGS, connect_at};
 use crate::transactions::{ABORT, COMMIT, Producer};
 use std::thread;

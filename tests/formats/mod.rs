@@ -1,7 +1,7 @@
 //! The current build opens all data that a release has stored, across any number of shutdowns and kills.
 //!
-//! `tests/released/NAME.tar.gz` holds directories that the binary of release NAME wrote: a single node's and those of a cluster of
-//! three, each stopped cleanly and killed. `scripts/keep-release` makes such an archive: it runs the ignored test below, which has the
+//! `format-N.tar.gz` holds directories that the release with data format N wrote: a single node's and those of a cluster of
+//! three, each stopped cleanly and killed. `scripts/keep-format` makes such an archive: it runs the ignored test below, which has the
 //! binary serve and fills it by [`fill`]. [`check`] knows what has to be there. All releases but the first also have
 //! the directories of [`secured`]. Since format version 3 there are those of [`schemas`] and [`tiered`], and a cluster that has taken
 //! over Kafka's metadata logs. Version 4 adds those of [`damaged`] and [`controls`], and a cluster after `ottla recover-quorum`.
@@ -52,13 +52,13 @@ const CLUSTER_ID: &str = "k3pt_by_releases_00000";
 const TIME: i64 = 1_700_000_000_000;
 const KEPT: (&str, &str) = ("retention.ms", "-1");
 /// The archive of the first release, which has no logins, no transactions, and only classic groups.
-const FIRST_RELEASE: &str = "a032c6e.tar.gz";
+const FIRST_RELEASE: &str = "format-1.tar.gz";
 /// The last release that let a topic have `remote.storage.enable=true` without a store. Its archive has the directory
 /// `tiered`.
-pub const LAST_WITH_TIERED_TOPICS: &str = "18550c9.tar.gz";
-const LAST_OF_FORMAT_3: &str = "aee1a35.tar.gz";
-const LAST_OF_FORMAT_4: &str = "734412a6.tar.gz";
-const LAST_OF_FORMAT_5: &str = "2d055a2b.tar.gz";
+pub const LAST_WITH_TIERED_TOPICS: &str = "format-2.tar.gz";
+const LAST_OF_FORMAT_3: &str = "format-3.tar.gz";
+const LAST_OF_FORMAT_4: &str = "format-4.tar.gz";
+const LAST_OF_FORMAT_5: &str = "format-5.tar.gz";
 const NODES: [usize; 3] = [1, 2, 3];
 
 fn value(codec: CompressionType, index: usize) -> String {
@@ -365,7 +365,7 @@ fn stop_cluster(brokers: Vec<Broker>) {
 }
 
 fn archives() -> Vec<PathBuf> {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("released");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("formats");
     let files = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     files.filter(|path| path.extension().is_some_and(|ending| ending == "gz")).collect()
 }
@@ -399,7 +399,7 @@ pub fn unpack(archive: &Path) -> tempfile::TempDir {
 }
 
 #[test]
-fn a_node_of_every_release_opens_whole() {
+fn a_node_of_every_format_opens_intact() {
     let archives = archives();
     assert!(!archives.is_empty());
     for archive in archives {
@@ -414,7 +414,7 @@ fn a_node_of_every_release_opens_whole() {
 }
 
 #[test]
-fn transactions_groups_acls_and_tokens_of_a_release_go_on() {
+fn transactions_groups_acls_and_tokens_of_every_format_still_work() {
     let archives: Vec<_> = archives().into_iter().filter(|archive| !archive.ends_with(FIRST_RELEASE)).collect();
     assert!(!archives.is_empty());
     for archive in archives {
@@ -428,7 +428,7 @@ fn transactions_groups_acls_and_tokens_of_a_release_go_on() {
 }
 
 #[test]
-fn schemas_and_tiered_topics_of_a_release_still_work() {
+fn schemas_and_tiered_topics_of_every_format_still_work() {
     let archives: Vec<_> = archives().into_iter().filter(|archive| has_format_3(archive)).collect();
     assert!(!archives.is_empty());
     for archive in archives {
@@ -457,7 +457,7 @@ fn start_three_times(home: &Path, options: impl Fn() -> Options, check: impl Fn(
 }
 
 #[test]
-fn a_cluster_of_every_release_opens_whole() {
+fn a_cluster_of_every_format_opens_intact() {
     archives().iter().for_each(|archive| check_clusters(unpack(archive).path(), "cluster"));
 }
 
@@ -496,7 +496,7 @@ fn remove_raft_files(homes: &[PathBuf]) {
 
 #[test]
 fn a_quorum_with_metadata_logs_alone_is_taken_over() {
-    let dir = unpack(&Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(LAST_WITH_TIERED_TOPICS));
+    let dir = unpack(&Path::new(env!("CARGO_MANIFEST_DIR")).join("formats").join(LAST_WITH_TIERED_TOPICS));
     let homes = NODES.map(|id| dir.path().join(format!("cluster-stopped/{id}")));
     remove_raft_files(&homes);
     let brokers = start_cluster(homes);
@@ -586,8 +586,8 @@ impl Drop for Released {
 }
 
 #[test]
-#[ignore = "makes the archive of a release: scripts/keep-release"]
-fn keep_a_release() {
+#[ignore = "makes the archive of a data format: scripts/keep-format"]
+fn keep_a_format() {
     let [binary, archive] = ["OTTLA_RELEASED", "OTTLA_ARCHIVE"].map(|name| std::env::var(name).expect(name));
     let dir = tempfile::tempdir().unwrap();
     for (end, signal) in [("stopped", "-TERM"), ("killed", "-KILL")] {

@@ -1,6 +1,6 @@
 //! A registry with versions that are found by meaning: normalized references, descriptors and inherited metadata.
 //!
-//! `tests/released/lookups/NAME.tar.gz` holds a node that release NAME has filled, and that release's responses to
+//! `lookups/format-N.tar.gz` holds a node that the release with data format N has filled, and that release's responses to
 //! reads, lookups and repeated registrations. The current build must return the same.
 
 use super::schemas::{URL_FILE, ok};
@@ -100,8 +100,8 @@ fn fill(home: &Path) -> Vec<(&'static str, String, Option<Value>)> {
 }
 
 #[test]
-fn every_id_version_and_lookup_of_a_release_is_unchanged() {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/lookups");
+fn every_id_version_and_lookup_of_every_format_is_unchanged() {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("formats/lookups");
     let archives = Vec::from_iter(std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()));
     assert!(!archives.is_empty());
     for archive in archives {
@@ -124,8 +124,8 @@ fn every_id_version_and_lookup_of_a_release_is_unchanged() {
 }
 
 #[test]
-#[ignore = "makes the archive of a release: scripts/keep-release"]
-fn keep_the_lookups_of_a_release() {
+#[ignore = "makes the archive of a data format: scripts/keep-format"]
+fn keep_the_lookups_of_a_format() {
     let [binary, archive] = ["OTTLA_RELEASED", "OTTLA_ARCHIVE"].map(|name| std::env::var(name).expect(name));
     let dir = tempfile::tempdir().unwrap();
     let home = dir.path();

@@ -1,7 +1,7 @@
 //! Messages between nodes keep their released encoding, because clusters are upgraded one node at a time.
 //!
 //! The names of Rust's fields and variants are part of these bytes. `peer.txt` has a line for each message: a name, and the bytes in
-//! hexadecimal. `OTTLA_REGENERATE=1 cargo test -p ottla-tests released::peer` appends the lines of new samples, and changes no other.
+//! hexadecimal. `OTTLA_REGENERATE=1 cargo test -p ottla-tests formats::peer` appends the lines of new samples, and changes no other.
 
 use crate::fixture::{Broker, find_coordinator};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -439,7 +439,7 @@ pub fn bytes_of(write: impl FnOnce(&mut BytesMut)) -> Bytes {
 }
 
 fn file() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("released/peer.txt")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("formats/peer.txt")
 }
 
 pub fn recorded() -> BTreeMap<String, Bytes> {
