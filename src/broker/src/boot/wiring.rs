@@ -12,9 +12,7 @@ use super::registration::Registration;
 use crate::controller::observer::ObserverThread;
 use crate::controller::thread::{ControllerThread, QuorumStart};
 use crate::controller::{ControllerHandle, MetadataCache, Notice};
-use crate::coordinator::{
-    ApiSupport, Brokers, GroupCoordinators, Host, Schemas, ShareCoordinators, Transactions, in_load_order,
-};
+use crate::coordinator::{Brokers, GroupCoordinators, Host, Schemas, ShareCoordinators, Transactions, in_load_order};
 use crate::limits::budget::Budget;
 use crate::limits::connection_limits::{ConnectionCounts, ConnectionLimits};
 use crate::limits::quotas::Quotas;
@@ -207,7 +205,6 @@ impl Wiring<'_> {
             waits: config.waits,
         };
         let remote = self.remote_log_manager(&config, &host, &replicas, &controller);
-        let api_support = Arc::new(ApiSupport::new(&config, &host));
         let share_coordinators =
             ShareCoordinators::for_shares(&config, host.clone(), Arc::clone(&replicas), self.rng.fork());
         let dead_letter_leaders = Brokers::new(&config, &host, format!("dlq-client-{id}"));
@@ -223,7 +220,6 @@ impl Wiring<'_> {
             Arc::clone(&groups),
             Arc::clone(&replicas),
             Arc::clone(&controller),
-            Arc::clone(&api_support),
             self.rng.fork(),
         );
         let coordinators = in_load_order(&groups, &transactions, &share_coordinators, &schemas);
@@ -261,7 +257,6 @@ impl Wiring<'_> {
             schema_verdicts: Default::default(),
             dead_letter_leaders,
             admin_brokers,
-            api_support,
             coordinators,
             fetch_sessions: FetchSessions::new(
                 usize::try_from(config.fetch.session_slots).unwrap_or(0),

@@ -32,9 +32,7 @@ pub mod strict_notice;
 pub mod topics;
 
 use crate::controller::{ControllerHandle, MetadataCache};
-use crate::coordinator::{
-    ApiSupport, Brokers, Coordinators, GroupCoordinators, Schemas, ShareCoordinators, Transactions,
-};
+use crate::coordinator::{Brokers, Coordinators, GroupCoordinators, Schemas, ShareCoordinators, Transactions};
 use crate::limits::budget::Budget;
 use crate::limits::connection_limits::ConnectionCounts;
 use crate::limits::quotas::Quotas;
@@ -104,7 +102,6 @@ pub struct Node {
     pub dead_letter_leaders: Brokers,
     /// The connections from the admin listener and the schema registry to other brokers.
     pub admin_brokers: Brokers,
-    pub api_support: Arc<ApiSupport>,
     /// The shards of all four coordinators.
     pub coordinators: Vec<Arc<dyn Coordinators>>,
     /// Incremental fetch sessions.
