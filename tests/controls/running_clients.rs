@@ -217,7 +217,7 @@ fn a_classic_group_forms_its_first_generation_when_all_members_are_back() {
 }
 
 fn is_paused(node: &Controlled) -> bool {
-    node.broker.node().unwrap().node().controls.as_ref().unwrap().consumers.paused().is_some()
+    node.broker.node().unwrap().node().testing.controls.as_ref().unwrap().consumers.paused().is_some()
 }
 
 #[test]
@@ -232,7 +232,7 @@ fn a_former_member_may_ask_for_offsets_while_a_reset_waits() {
     let group = OffsetFetchRequestGroup { group_id: s("g"), member_id, member_epoch: 5, ..Default::default() };
     let request = OffsetFetchRequest { groups: vec![group], ..Default::default() };
     assert_eq!(client.call(&request, 9).groups[0].error_code, UNKNOWN_MEMBER_ID);
-    let consumers = &node.broker.node().unwrap().node().controls.as_ref().unwrap().consumers;
+    let consumers = &node.broker.node().unwrap().node().testing.controls.as_ref().unwrap().consumers;
     consumers.pause(std::time::Duration::from_secs(3600));
     assert_eq!(client.call(&request, 9).groups[0].error_code, 0);
 }
@@ -276,7 +276,7 @@ fn a_member_whose_connection_is_closed_leaves_no_group() {
     find_coordinator(&mut client, "g");
     standing(&mut client, &joining("g", "m"));
     drop(client);
-    let consumers = &node.broker.node().unwrap().node().controls.as_ref().unwrap().consumers;
+    let consumers = &node.broker.node().unwrap().node().testing.controls.as_ref().unwrap().consumers;
     wait_for("the connection's end", || consumers.answered().iter().all(|(_, is_connected)| !is_connected));
     node.control("reset", json!({}));
     assert_eq!(node.ask("topics", json!({ "internal": true }))["total"], 0);

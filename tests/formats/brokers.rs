@@ -197,7 +197,7 @@ fn the_record_activity_is_exchanged_with_a_release() {
     let response: Value = serde_json::from_slice(&call(client, &recorded()["activity/request"])).unwrap();
     assert_eq!(response["writes"]["entries"][0][1]["fact"]["records"], 2, "{response}");
 
-    let mut facts = broker.node().unwrap().node().observer.as_ref().unwrap().activity().snapshot(|_| None, 0);
+    let mut facts = broker.node().unwrap().node().testing.observer.as_ref().unwrap().activity().snapshot(|_| None, 0);
     let parse = |text: &str| serde_json::from_str::<Value>(text).unwrap();
     assert_eq!(response["started_ms"], parse(&serde_json::to_string(&facts).unwrap())["started_ms"]);
     // Decoding skips unknown fields, so only encoding the result again shows that none was dropped. Both steps use

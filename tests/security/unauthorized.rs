@@ -152,7 +152,7 @@ fn after_a_reset_only_an_authorized_transactional_batch_recreates_the_transactio
     create(&mut guarded.admin(), "t", 1, &[]);
     add(&guarded.broker, &[acl(Permission::Allow, "bob", Operation::Write, ResourceType::TransactionalId, "x")]);
     // A reset leaves this flag set, and no transaction topic.
-    node.controls.as_ref().unwrap().has_forgotten_clients.store(true, Ordering::Relaxed);
+    node.testing.controls.as_ref().unwrap().has_forgotten_clients.store(true, Ordering::Relaxed);
     let write = |user: &str, is_transactional: bool| {
         let records =
             build(|b| _ = b.producer(7, 0, 0).transactional(is_transactional).append_kv(now_ms(), None, Some(b"v")));

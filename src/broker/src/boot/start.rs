@@ -307,7 +307,7 @@ fn watch_directories(node: &Arc<Node>, dirs: &Directories, ephemeral: Option<&Pa
 /// Makes client requests wait until [`apply_declared`] has finished.
 fn hold_back_clients(node: &Node, seed: &Seed) {
     if !seed.declared.is_empty() {
-        node.seeding.begin();
+        node.testing.seeding.begin();
         // No client reads yet, and a seed with many partitions would fill the entire cache.
         node.replicas.tail_cache().set_paused(true);
     }
@@ -320,13 +320,13 @@ fn apply_declared(node: &Arc<Node>, seed: Seed, data: &Handle) -> Result<(), Sta
     }
     let is_alone = declared::is_alone(&node.config);
     let seed = Arc::new(seed);
-    if node.controls.is_some() {
-        node.seeding.keep_for_resets(&seed);
+    if node.testing.controls.is_some() {
+        node.testing.seeding.keep_for_resets(&seed);
     }
     let applying = data.spawn(boxed(seed::at_startup(Arc::clone(node), seed, is_alone)));
     data.block_on(applying).map_err(failed)?.map_err(failed)?;
     node.replicas.tail_cache().set_paused(false);
-    node.seeding.finish();
+    node.testing.seeding.finish();
     Ok(())
 }
 

@@ -23,6 +23,7 @@ use crate::node::controls::Controls;
 use crate::node::lifecycle::SharedLifecycle;
 use crate::node::observer::{self, Observer};
 use crate::node::progress::Progress;
+use crate::node::testing::Testing;
 use crate::remote::{self, RemoteLogManager};
 use crate::replica::ReplicaManager;
 use crate::replica::effects::EffectRunner;
@@ -225,20 +226,15 @@ impl Wiring<'_> {
         let coordinators = in_load_order(&groups, &transactions, &share_coordinators, &schemas);
         let budget_bytes = config.memory_plan().request_ceiling_bytes();
         let share_partitions_max = config.memory_plan().share_session_bytes() / share_sessions::PARTITION_BYTES;
-        let observer = self.observer(&config);
-        observer.iter().for_each(|observer| transactions.report_markers_to(observer.activity()));
+        let testing = self.testing(&config);
+        testing.observer.iter().for_each(|observer| transactions.report_markers_to(observer.activity()));
         Ok(Node {
             id,
             remote: remote?,
             cluster_id: self.dirs.cluster_id.clone(),
             clock: Arc::clone(&self.clock),
-            skipped: Arc::clone(&self.skipped),
-            controls: self.options.test_controls.then(|| Controls::new(self.options.chaos)),
-            request_log: self.options.ui.then(Default::default),
-            observer,
+            testing,
             rejections: Arc::default(),
-            ui_writes: self.options.ui && (self.options.ui_write || self.options.test_controls),
-            as_version: self.options.as_version,
             budget: Budget::lowered(config.memory_plan().request_bytes(), budget_bytes),
             peer_budget: Budget::new(config.memory_plan().peer_request_bytes()),
             verification_budget: Budget::new(config.memory_plan().request_bytes() / VERIFICATION_BUDGET_DIVISOR),
@@ -266,7 +262,6 @@ impl Wiring<'_> {
             shares: crate::node::shares::Shares::new(&config, share_partitions_max),
             rng: Mutex::new(self.rng.fork()),
             metrics: Arc::clone(&self.metrics),
-            seeding: Default::default(),
             serves: AtomicBool::new(false),
             lifecycle: SharedLifecycle::new(BrokerLifecycle::new(id, lifecycle::limits(&config))),
             progress: Progress::new(Arc::clone(&self.disks)),
@@ -295,13 +290,20 @@ impl Wiring<'_> {
         RemoteLogManager::new(config, parts).map(Some).map_err(failed)
     }
 
-    /// Builds the observer of clients, if an option needs the diagnoses.
-    fn observer(&self, config: &NodeConfig) -> Option<Arc<Observer>> {
+    fn testing(&self, config: &NodeConfig) -> Testing {
         let options = self.options;
         let dir = options.variable(observer::DIR_VARIABLE).map(Into::into);
         let observes =
             config.roles.broker && (options.diagnoses || options.ui || options.test_controls || dir.is_some());
-        observes.then(|| Observer::new(config.node_id, self.clock.now().wall_ms, dir))
+        Testing {
+            skipped: Arc::clone(&self.skipped),
+            controls: options.test_controls.then(|| Controls::new(options.chaos)),
+            request_log: options.ui.then(Default::default),
+            observer: observes.then(|| Observer::new(config.node_id, self.clock.now().wall_ms, dir)),
+            ui_writes: options.ui && (options.ui_write || options.test_controls),
+            as_version: options.as_version,
+            seeding: Default::default(),
+        }
     }
 
     /// Builds the publisher. It holds the components that depend on metadata, and not the node itself.

@@ -63,8 +63,8 @@ pub fn open(
 ) -> io::Result<()> {
     // Scripts may match this text, which compat-tests/released.toml pins.
     tracing::info!(target: LOGGER, "Admin listener on http://{address}");
-    let controls = node.controls.as_ref().map(|_| Arc::new(controls::TestControls::new(node, peers)));
-    let ui = node.request_log.as_ref().map(|_| ui::Ui::start(node, &data));
+    let controls = node.testing.controls.as_ref().map(|_| Arc::new(controls::TestControls::new(node, peers)));
+    let ui = node.testing.request_log.as_ref().map(|_| ui::Ui::start(node, &data));
     let who = |endpoint| login::who_gets_in(node, address, endpoint);
     if controls.is_some() {
         let who = who(Endpoint::Controls);
@@ -74,7 +74,7 @@ pub fn open(
     if ui.is_some() {
         tracing::info!(target: LOGGER, "The web UI is at {url}/, for {}", who(Endpoint::Page));
     }
-    if node.ui_writes {
+    if node.testing.ui_writes {
         let limit = match node.security.authorization {
             Some(_) => "as far as their ACLs allow",
             None => "and no authorizer limits them",
@@ -142,7 +142,7 @@ impl Admin {
         let file = self.ui.as_ref().and_then(|_| ui::file(path));
         let is_call = self.controls.is_some() && (path == "/control" || path.starts_with("/control/"))
             || self.ui.is_some() && path.starts_with("/api/")
-            || self.node.observer.is_some() && [DIAGNOSES_PATH, ACTIVITY_PATH].contains(&path);
+            || self.node.testing.observer.is_some() && [DIAGNOSES_PATH, ACTIVITY_PATH].contains(&path);
         if is_call {
             return self.call(request, connection).await.unwrap_or_else(Refusal::response);
         }

@@ -74,7 +74,7 @@ pub async fn gather_part<T: DeserializeOwned + Send + 'static>(
     node: &Arc<Node>,
     part: u8,
 ) -> Answer<(Vec<T>, Vec<i32>)> {
-    if node.observer.is_none() {
+    if node.testing.observer.is_none() {
         return Err(Refusal::missing("the diagnoses are off. Start the node with --diagnoses"));
     }
     let mut unreached = Vec::from_iter(node.metadata.image().brokers().map(|broker| broker.id));

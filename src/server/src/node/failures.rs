@@ -13,7 +13,7 @@ use ottla_registry::outcome::Outcome;
 impl Node {
     /// Adds a failure to the list of the test controls. The caller logs it, because the log may say more.
     pub(crate) fn list_failure(&self, failure: Failure) {
-        if let Some(controls) = &self.controls {
+        if let Some(controls) = &self.testing.controls {
             let last = self.clock.now().wall_ms;
             controls.failed.lock().add(Repeated { kind: failure.kind.clone(), what: failure, count: 1, last });
         }
@@ -23,7 +23,7 @@ impl Node {
     pub(crate) fn resolve_failures(&self, success: Attempt<'_>) {
         let resolved = self.rejections.with_retries(|retries| retries.on_success(success));
         for failure in resolved {
-            self.controls.iter().for_each(|controls| controls.failed.lock().remove(|it| *it == failure));
+            self.testing.controls.iter().for_each(|controls| controls.failed.lock().remove(|it| *it == failure));
             tracing::debug!(target: LOGGER, "{RESOLVED_START}{}", Failure { cause: None, ..failure });
         }
     }
@@ -42,12 +42,12 @@ impl Node {
     pub fn forget_failures(&self) {
         self.rejections.with_retries(|retries| *retries = Default::default());
         *self.rejections.successes.lock() = Successes::default();
-        self.controls.iter().for_each(|controls| *controls.failed.lock() = Default::default());
+        self.testing.controls.iter().for_each(|controls| *controls.failed.lock() = Default::default());
     }
 
     /// Records a client's call to the schema registry. The call's body is not needed.
     pub fn note_registry_call(&self, call: &Call, reply: &Reply) {
-        self.observer.iter().for_each(|observer| observer.activity().on_registry_call());
+        self.testing.observer.iter().for_each(|observer| observer.activity().on_registry_call());
         if !self.is_tapped() {
             return;
         }

@@ -2,11 +2,11 @@
 //!
 //! In reading order: this file (the shared state), [`config`], [`configs`] (as DescribeConfigs reports them),
 //! [`lifecycle`] (the broker at its controller), [`progress`] (whether it should lead), [`shares`] (of share
-//! consumers), `topics` (automatic creation), `streams_topics` (those that streams groups ask for), [`controls`],
-//! [`consumers`], [`chaos`], `races`, [`leader_move`] and [`as_version`] (for tests), [`schema_verdicts`] (the cache of schema
-//! validation), [`declared`] (what `--topic` and `--seed` ask for), [`observer`] (for diagnoses), `first_use` and
-//! `strict_notice` (with and without `--strict`), `failures` (the list of failed requests), `memory` (the use of its
-//! budgets), [`spill_file`] (unfinished requests on disk), `redpanda` (for the image).
+//! consumers), `topics` (automatic creation), `streams_topics` (those that streams groups ask for), [`testing`] with
+//! [`controls`], [`consumers`], [`chaos`], `races`, [`leader_move`] and [`as_version`] (for tests), [`schema_verdicts`]
+//! (the cache of schema validation), [`declared`] (what `--topic` and `--seed` ask for), [`observer`] (for diagnoses),
+//! `first_use` and `strict_notice` (with and without `--strict`), `failures` (the list of failed requests), `memory`
+//! (the use of its budgets), [`spill_file`] (unfinished requests on disk), `redpanda` (for the image).
 
 pub mod as_version;
 pub mod chaos;
@@ -29,6 +29,7 @@ pub mod shares;
 pub mod spill_file;
 mod streams_topics;
 pub mod strict_notice;
+pub mod testing;
 pub mod topics;
 
 use crate::controller::{ControllerHandle, MetadataCache};
@@ -42,10 +43,9 @@ use crate::security::Security;
 use crate::telemetry::failed_requests;
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::rejections::RejectionLog;
-use crate::telemetry::request_log::RequestLog;
 use config::NodeConfig;
 use lifecycle::SharedLifecycle;
-use ottla_base::clock::{Clock, Now, Skipped};
+use ottla_base::clock::{Clock, Now};
 use ottla_base::errors::KafkaError;
 use ottla_base::rng::Rng;
 use ottla_base::sync::Mutex;
@@ -53,6 +53,7 @@ use ottla_replication::fetch_session::FetchSessions;
 use ottla_storage::log::LogSnapshot;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use testing::Testing;
 
 /// The state that every request may use. One value per node.
 #[derive(Debug)]
@@ -61,18 +62,8 @@ pub struct Node {
     pub cluster_id: String,
     pub config: NodeConfig,
     pub clock: Arc<dyn Clock>,
-    /// How far tests have advanced the clock. The clocks of logs and coordinators include this time.
-    pub skipped: Arc<Skipped>,
-    /// Present with `--test-controls`.
-    pub controls: Option<controls::Controls>,
-    /// Present with `--ui`.
-    pub request_log: Option<RequestLog>,
-    /// Present with `--diagnoses`, `--ui` or `--test-controls`, and under `ottla run`.
-    pub observer: Option<Arc<observer::Observer>>,
+    pub testing: Testing,
     pub rejections: Arc<RejectionLog>,
-    /// Whether the web UI may make changes: with `--ui-write`, or with `--ui` and `--test-controls`.
-    pub ui_writes: bool,
-    pub as_version: Option<&'static as_version::Release>,
     /// Bytes that requests may hold.
     pub budget: Arc<Budget>,
     /// A separate budget for Fetch and inter-node requests. With a shared budget they could deadlock with the Produce
@@ -110,7 +101,6 @@ pub struct Node {
     /// The source of random ids.
     pub rng: Mutex<Rng>,
     pub metrics: Arc<Metrics>,
-    pub seeding: declared::Seeding,
     /// Whether startup has finished.
     pub serves: AtomicBool,
     /// The broker's registration, heartbeats and shutdown.
@@ -127,18 +117,18 @@ impl Node {
     /// Returns the time for records, groups, transactions and share locks, which includes time skipped by tests.
     /// Connections and inter-node traffic use `clock` directly.
     pub fn data_time(&self) -> Now {
-        self.skipped.after(self.clock.now())
+        self.testing.skipped.after(self.clock.now())
     }
 
     /// Whether somebody watches the requests of clients: the test controls, the web UI, or the request logger.
     #[inline]
     pub fn is_tapped(&self) -> bool {
-        self.controls.is_some() || self.request_log.is_some() || failed_requests::are_logged()
+        self.testing.controls.is_some() || self.testing.request_log.is_some() || failed_requests::are_logged()
     }
 
     /// See [`controls::Controls::has_forgotten_clients`].
     pub fn has_forgotten_clients(&self) -> bool {
-        self.controls.as_ref().is_some_and(|controls| controls.has_forgotten_clients.load(Ordering::Relaxed))
+        self.testing.controls.as_ref().is_some_and(|controls| controls.has_forgotten_clients.load(Ordering::Relaxed))
     }
 
     /// Whether the broker's session has ended, as far as it can tell itself.

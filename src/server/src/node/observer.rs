@@ -150,7 +150,7 @@ impl Observer {
 impl Node {
     /// Returns a snapshot of the observations, or `None` if diagnoses are disabled.
     pub fn observations(&self) -> Option<Observations> {
-        let observer = self.observer.as_ref()?;
+        let observer = self.testing.observer.as_ref()?;
         let mut logs = BTreeMap::<_, bool>::new();
         for replica in self.replicas.all().iter().filter(|replica| !is_internal_topic(&replica.topic)) {
             *logs.entry(Arc::clone(&replica.topic)).or_default() |= replica.view().log.log_end_offset > 0;
@@ -167,14 +167,16 @@ impl Node {
     pub(crate) fn activity(&self) -> Option<Facts> {
         let image = self.metadata.latest();
         let find = |name: &str| image.topic(name).map(|topic| (topic.id.as_u128(), topic.partition_count()));
-        Some(self.observer.as_ref()?.activity.snapshot(find, self.clock.now().wall_ms))
+        Some(self.testing.observer.as_ref()?.activity.snapshot(find, self.clock.now().wall_ms))
     }
 
     /// Writes the observations to the directory of [`DIR_VARIABLE`], if that exists. The node is stopping, so this also
     /// logs a deferred notice about `--strict`.
     pub fn save_observations(&self) -> io::Result<()> {
-        strict_notice::log(self.observer.as_ref().and_then(|observer| observer.strict_notice.lock().on_stopping()));
-        let dir = self.observer.as_ref().and_then(|observer| observer.dir.as_ref()).filter(|dir| dir.is_dir());
+        strict_notice::log(
+            self.testing.observer.as_ref().and_then(|observer| observer.strict_notice.lock().on_stopping()),
+        );
+        let dir = self.testing.observer.as_ref().and_then(|observer| observer.dir.as_ref()).filter(|dir| dir.is_dir());
         let Some((dir, observations)) = dir.and_then(|dir| Some((dir, self.observations()?))) else { return Ok(()) };
         let create =
             |extension: &str| ottla_os::file::create_private(&dir.join(format!("node-{}.{extension}", self.id)));

@@ -15,7 +15,9 @@ use std::sync::Arc;
 
 /// Enables the races that the node's options ask for. Startup must have finished, so that seeds are never late.
 pub fn start(node: &Arc<Node>) {
-    let Some(controls) = node.controls.as_ref().filter(|_| node.config.strictness().is_strict()) else { return };
+    let Some(controls) = node.testing.controls.as_ref().filter(|_| node.config.strictness().is_strict()) else {
+        return;
+    };
     let Some(chaos) = controls.chaos.as_ref().filter(|it| it.settings.kinds.races().next().is_some()) else { return };
     // This wait is 0 unless Ottla's own tests have raised all waits. Races then outlast a stalled machine too.
     let lifetime_ms_min = u64::try_from(node.config.waits.markers_min.as_millis()).unwrap_or(u64::MAX);
@@ -29,7 +31,7 @@ pub fn start(node: &Arc<Node>) {
 }
 
 fn on_committed(node: &Node, image: &MetadataImage, changes: &Changes) {
-    let Some(controls) = &node.controls else { return };
+    let Some(controls) = &node.testing.controls else { return };
     let Some(races) = controls.races.get().filter(|_| is_visible(image, changes)) else { return };
     if controls.is_held() {
         return races.lock().end_all();

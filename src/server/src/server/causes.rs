@@ -41,7 +41,7 @@ pub fn in_response(
 pub fn of_error(context: &RequestContext, error: KafkaError) -> Cause {
     use KafkaError::*;
     let config = &context.node().config;
-    let chaos = context.node().controls.as_ref().and_then(|controls| controls.chaos.as_ref());
+    let chaos = context.node().testing.controls.as_ref().and_then(|controls| controls.chaos.as_ref());
     let has_chaos = |kind| chaos.is_some_and(|chaos| chaos.settings.kinds.contains(kind));
     Cause::Stated(match error {
         InvalidTopicException => "a topic's name must have 1 to 249 ASCII letters, digits, '.', '_' and '-'".to_owned(),

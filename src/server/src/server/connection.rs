@@ -448,7 +448,9 @@ impl Connection<'_> {
 
     fn is_tapped(&self, api_key: i16) -> bool {
         let node = &self.info.node;
-        ![context::PRODUCE_KEY, context::FETCH_KEY].contains(&api_key) || node.is_tapped() || node.seeding.is_pending()
+        ![context::PRODUCE_KEY, context::FETCH_KEY].contains(&api_key)
+            || node.is_tapped()
+            || node.testing.seeding.is_pending()
     }
 
     /// Queues the response to a frame that no handler gets.

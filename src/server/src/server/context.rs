@@ -126,7 +126,7 @@ impl ConnectionInfo {
 
     /// Returns the older Kafka release to emulate for this client. Requests between nodes can use all versions.
     pub fn as_version(&self, header: &RequestHeader) -> Option<&'static Release> {
-        self.node.as_version.filter(|_| !self.is_of_node() && !is_of_earlier_broker(header.client_id()))
+        self.node.testing.as_version.filter(|_| !self.is_of_node() && !is_of_earlier_broker(header.client_id()))
     }
 
     /// Whether the peer is a node of the cluster rather than a client.
@@ -383,7 +383,7 @@ impl RequestContext {
 
     /// Tells the test controls that a member has received a response from its coordinator.
     pub fn on_member_answered(&self, group_id: &str, member_id: &str) {
-        if let Some(controls) = &self.node().controls {
+        if let Some(controls) = &self.node().testing.controls {
             controls.consumers.on_answered(group_id, member_id, &self.connection.activity);
         }
     }
@@ -391,12 +391,12 @@ impl RequestContext {
     /// Returns the stage of the pause, if a reset is withholding records from clients until all group members know
     /// about the reset.
     pub fn fetch_pause(&self) -> Option<Pause> {
-        self.tap.as_ref().and(self.node().controls.as_ref())?.consumers.paused()
+        self.tap.as_ref().and(self.node().testing.controls.as_ref())?.consumers.paused()
     }
 
     /// Whether an injected fault may apply to this request.
     pub fn may_be_hit(&self) -> bool {
-        let Some(controls) = self.tap.as_ref().and(self.node().controls.as_ref()) else { return false };
+        let Some(controls) = self.tap.as_ref().and(self.node().testing.controls.as_ref()) else { return false };
         controls
             .faults
             .load()

@@ -130,7 +130,7 @@ impl Api {
         let body = Body { api_key: self.key, version: context.version(), bytes };
         let limit = Duration::from_millis(timeout_ms.unsigned_abs().into());
         // With the test controls this node's handlers have to run, because they inject the faults.
-        match node.controller.forward(&sender, &body, node.controls.is_some(), limit).await {
+        match node.controller.forward(&sender, &body, node.testing.controls.is_some(), limit).await {
             None => self.start_here(context, body.bytes).await,
             Some(Ok(response)) => {
                 context.throttle(throttle_time_in(self.key, body.version, &response));

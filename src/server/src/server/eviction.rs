@@ -32,7 +32,10 @@ pub async fn evict(node: &Arc<Node>, group: &str, member_id: &str) -> Result<boo
         KafkaError::UnknownMemberId | KafkaError::GroupIdNotFound => return Ok(false),
         error => return Err(error),
     }
-    node.observer.iter().for_each(|observer| observer.note_eviction(group, member_id, node.clock.now().wall_ms));
+    node.testing
+        .observer
+        .iter()
+        .for_each(|observer| observer.note_eviction(group, member_id, node.clock.now().wall_ms));
     if kind == GroupType::Share {
         release_records(node, group, member_id);
     }

@@ -117,7 +117,7 @@ impl Tap {
         peer: SocketAddr,
         target: FaultTarget<'_>,
     ) -> Result<(), KafkaError> {
-        let Some(controls) = &node.controls else { return Ok(()) };
+        let Some(controls) = &node.testing.controls else { return Ok(()) };
         let mut seen = self.0.lock();
         let subject = &mut seen.subject;
         subject.topic = None;
@@ -160,7 +160,7 @@ impl Tap {
         peer: SocketAddr,
         may_hit: fn(&Fault) -> bool,
     ) -> Option<Effect> {
-        let controls = node.controls.as_ref()?;
+        let controls = node.testing.controls.as_ref()?;
         let mut seen = self.0.lock();
         if seen.hit.is_none() {
             let client_id = header.client_id();

@@ -161,7 +161,7 @@ pub async fn accept_loop(
         let info = Arc::new(ConnectionInfo {
             apis,
             is_controller,
-            local: node.observer.as_ref().and_then(|_| std_stream.local_addr().ok()).map(canonical),
+            local: node.testing.observer.as_ref().and_then(|_| std_stream.local_addr().ok()).map(canonical),
             unauthenticated: (guard.tls.is_some() || guard.sasl.is_some()).then(|| unauthenticated_pool.enter()),
             ..ConnectionInfo::new(&node, Arc::clone(&name), peer, guard, Arc::clone(&slot.activity))
         });

@@ -76,7 +76,7 @@ pub fn request(tap: &Tap, api: &'static Api, context: &RequestContext, reply: &R
         strict::note_success(api, context, &seen.names);
     }
     let cause = report_failure(api, context, reply, &mut seen);
-    let Some(log) = &node.request_log else { return };
+    let Some(log) = &node.testing.request_log else { return };
     log.add(Logged {
         received_ms: context.received.wall_ms,
         duration_ms: node.clock.now().mono_ms.saturating_sub(context.received.mono_ms),
@@ -214,7 +214,7 @@ pub fn connection(info: &ConnectionInfo, closing: Closing<'_>, cause: &Cause) {
     let failure = Failure { reason: Some(format!("from {address}")), ..failure };
     tracing::debug!(target: LOGGER, "{failure}");
     node.list_failure(failure);
-    let Some(log) = &node.request_log else { return };
+    let Some(log) = &node.testing.request_log else { return };
     log.add(Logged {
         received_ms: node.clock.now().wall_ms,
         duration_ms: 0,

@@ -23,12 +23,12 @@ pub fn start(api: &'static Api, mut context: RequestContext, body: Bytes) -> Han
     let tap = Arc::new(Tap::default());
     context.tap = Some(Arc::clone(&tap));
     Box::pin(async move {
-        if context.node().seeding.is_pending() && api.key != API_VERSIONS_KEY {
+        if context.node().testing.seeding.is_pending() && api.key != API_VERSIONS_KEY {
             context.connection.unordered.fetch_add(1, Ordering::AcqRel);
-            context.node().seeding.finished().await;
+            context.node().testing.seeding.finished().await;
             context.connection.unordered.fetch_sub(1, Ordering::AcqRel);
         }
-        let controls = context.node().controls.as_ref();
+        let controls = context.node().testing.controls.as_ref();
         if let Some(controls) = controls.filter(|it| it.is_held() && api.key != API_VERSIONS_KEY) {
             // Otherwise a Produce that arrives just after the wait could overtake this one.
             context.connection.unordered.fetch_add(1, Ordering::AcqRel);

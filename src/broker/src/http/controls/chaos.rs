@@ -15,7 +15,7 @@ use std::sync::Arc;
 const OPEN_TRANSACTIONS_MAX: usize = 20;
 
 pub fn of(node: &Node) -> Option<&Chaos> {
-    node.controls.as_ref()?.chaos.as_ref()
+    node.testing.controls.as_ref()?.chaos.as_ref()
 }
 
 pub async fn report(nodes: &mut Nodes, user: &User, period: Period) -> Answer {

@@ -29,7 +29,8 @@ pub async fn advance(nodes: &mut Nodes, body: Value) -> Answer {
     let fields = Fields::parse(body, &["advance_ms"])?;
     nodes.check_known("moving the clock")?;
     // Each node advances from its own clock. If a restarted node caught up instead, its new records would be old.
-    let ms = fields.required_number("advance_ms", 0..=AHEAD_MS_MAX - nodes.node.skipped.ahead_ms())?.unsigned_abs();
+    let ms =
+        fields.required_number("advance_ms", 0..=AHEAD_MS_MAX - nodes.node.testing.skipped.ahead_ms())?.unsigned_abs();
     let skipped = nodes.all(Step::Skip { ms }).await;
     // Logs come last: a transaction that has timed out holds back compaction until it has its markers.
     nodes.all(Step::CleanLogs).await.and(skipped)?;
@@ -39,7 +40,7 @@ pub async fn advance(nodes: &mut Nodes, body: Value) -> Answer {
 /// Advances from one timer to the next, because a timer can schedule another. For example, offsets expire a week after
 /// the last session has timed out.
 pub async fn skip_locally(node: &Arc<Node>, ms: u64) -> Answer<()> {
-    let total_ms = ms.min((AHEAD_MS_MAX - node.skipped.ahead_ms()).unsigned_abs());
+    let total_ms = ms.min((AHEAD_MS_MAX - node.testing.skipped.ahead_ms()).unsigned_abs());
     let deadline = Instant::now() + TIMEOUT;
     let mut done_ms = 0;
     tracing::info!("Advanced the clock by {total_ms} ms");
@@ -48,7 +49,7 @@ pub async fn skip_locally(node: &Arc<Node>, ms: u64) -> Answer<()> {
         let next = node.coordinators.iter().filter_map(|coordinators| coordinators.next_deadline()).min();
         let until_next_ms = next.map_or(u64::MAX, |at| at.saturating_sub(node.data_time().mono_ms));
         let jump_ms = until_next_ms.max(done_ms / JUMP_DIVISOR).clamp(1, total_ms - done_ms);
-        node.skipped.skip(jump_ms);
+        node.testing.skipped.skip(jump_ms);
         done_ms += jump_ms;
         settle(node, false, deadline).await;
     }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 pub async fn set(nodes: &mut Nodes, body: Value) -> Answer {
     Fields::parse(body, &[])?;
     let now_ms = nodes.node.clock.now().wall_ms;
-    let mark = nodes.node.observer.as_ref().map_or(now_ms, |observer| observer.activity().next_mark(now_ms));
+    let mark = nodes.node.testing.observer.as_ref().map_or(now_ms, |observer| observer.activity().next_mark(now_ms));
     nodes.all(Step::Mark { mark }).await?;
     Ok(json!({ "mark": mark }))
 }

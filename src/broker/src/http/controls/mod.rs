@@ -168,13 +168,14 @@ impl TestControls {
 
     async fn run_step(&self, step: Step) -> Answer {
         let node = &self.node;
-        let state = node.controls.as_ref().ok_or_else(|| Refusal::missing("the test controls need --test-controls"))?;
+        let state =
+            node.testing.controls.as_ref().ok_or_else(|| Refusal::missing("the test controls need --test-controls"))?;
         match step {
             Step::Faults => return Ok(faults::list_locally(state)),
             Step::Successes => return Ok(serde_json::json!(node.listed_successes())),
             Step::FailedRequests => return Ok(requests::list_locally(state)),
             Step::ChaosHistory => return chaos::history_locally(node).await,
-            Step::Mark { mark } => node.observer.iter().for_each(|observer| observer.activity().set_mark(mark)),
+            Step::Mark { mark } => node.testing.observer.iter().for_each(|observer| observer.activity().set_mark(mark)),
             Step::AddFault { id, asked } => faults::add_locally(node.id, state, id, asked)?,
             Step::RemoveFaults { id } => return Ok(faults::remove_locally(state, id)),
             Step::Rebalance { group } => clients::rebalance_locally(node, group).await?,
@@ -210,9 +211,9 @@ impl TestControls {
             Step::Forget => {
                 faults::remove_locally(state, None);
                 node.forget_failures();
-                node.observer.iter().for_each(|observer| observer.reset(node.clock.now().wall_ms));
+                node.testing.observer.iter().for_each(|observer| observer.reset(node.clock.now().wall_ms));
                 state.reset_chaos(node.clock.now().wall_ms);
-                node.skipped.forget();
+                node.testing.skipped.forget();
                 node.metadata.deleted_topics.clear();
                 node.replicas.remove_deleted_now();
                 state.has_forgotten_clients.store(true, Ordering::Relaxed);

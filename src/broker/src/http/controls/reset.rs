@@ -63,7 +63,7 @@ pub async fn reset(nodes: &mut Nodes, user: &User, local: &Mutex<LocalSnapshots>
     let released = nodes.all(Step::Release).await;
     Box::pin(replaced?.wait(nodes)).await.and(released)?;
     // Settings come last: restoring them may remove the user whose password the other nodes check.
-    let first_image = nodes.node.controls.as_ref().and_then(|state| state.first_image.get());
+    let first_image = nodes.node.testing.controls.as_ref().and_then(|state| state.first_image.get());
     if let Some(wanted) = snapshot.as_ref().map(|it| &it.image).or(first_image)
         && settings::restore(&nodes.node, wanted).await?
     {

@@ -30,10 +30,10 @@ pub fn describe_node(node: &Node, user: &User) -> Value {
         "node_id": node.id,
         "cluster_id": node.cluster_id,
         "version": env!("CARGO_PKG_VERSION"),
-        "kafka_version": node.as_version.map_or(KAFKA_VERSION, |release| release.name),
+        "kafka_version": node.testing.as_version.map_or(KAFKA_VERSION, |release| release.name),
         "user": user.name(),
-        "controls": node.controls.is_some() && user.may(Operation::Alter, Resource::Cluster),
-        "writes": node.ui_writes,
+        "controls": node.testing.controls.is_some() && user.may(Operation::Alter, Resource::Cluster),
+        "writes": node.testing.ui_writes,
         "schemas": node.schemas.is_in_use(),
         "now_ms": now.wall_ms,
         "ahead_ms": now.ahead_ms,
@@ -123,7 +123,7 @@ pub fn requests(node: &Node, user: &User, body: Value) -> Answer {
     let fields = Fields::parse(body, &["search", "limit", "errors_only"])?;
     let rows = Rows::parse(&fields)?;
     let errors_only = fields.flag("errors_only")?;
-    let kept = node.request_log.iter().flat_map(|log| if errors_only { log.failed() } else { log.all() });
+    let kept = node.testing.request_log.iter().flat_map(|log| if errors_only { log.failed() } else { log.all() });
     let visible = kept.map(|(number, request)| (number, redacted(node, user, request)));
     let all: Vec<_> = visible.filter(|(_, request)| is_searched(&rows, request)).collect();
     let shown = all.iter().take(rows.limit).map(|(number, it)| {

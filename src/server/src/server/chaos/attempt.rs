@@ -26,7 +26,7 @@ impl<'a> UnderChaos<'a> {
     #[inline]
     pub fn of(context: &'a RequestContext) -> Option<UnderChaos<'a>> {
         let tap = context.tap.as_deref()?;
-        let chaos = context.node().controls.as_ref()?.chaos.as_ref()?;
+        let chaos = context.node().testing.controls.as_ref()?.chaos.as_ref()?;
         (!context.connection.is_own && !context.connection.is_of_node()).then_some(UnderChaos { context, chaos, tap })
     }
 

@@ -98,7 +98,8 @@ impl<'a> UnderChaos<'a> {
         request: OffsetCommitRequest,
         store: impl FnOnce(OffsetCommitRequest) -> F,
     ) -> Result<GroupResponse, KafkaError> {
-        let controls = self.context.node().controls.as_ref().filter(|_| request.group_id.len() <= RESOURCE_BYTES_MAX);
+        let controls =
+            self.context.node().testing.controls.as_ref().filter(|_| request.group_id.len() <= RESOURCE_BYTES_MAX);
         let Some(controls) = controls else {
             self.context.injected(FaultTarget::Request)?;
             return store(request).await;

@@ -57,5 +57,5 @@ pub(crate) async fn handle(context: RequestContext, body: Bytes) -> Reply {
 }
 
 fn read(node: &Node, group: &str, topics: &BTreeSet<String>) -> Option<History> {
-    Some(node.controls.as_ref()?.chaos.as_ref()?.recorder.lock().history().about(group, topics))
+    Some(node.testing.controls.as_ref()?.chaos.as_ref()?.recorder.lock().history().about(group, topics))
 }

@@ -143,7 +143,7 @@ impl UnderChaos<'_> {
             return Some(());
         }
         let node = self.context.node();
-        let _exclusive = commit_lock(node.controls.as_ref()?, member.group).write().await;
+        let _exclusive = commit_lock(node.testing.controls.as_ref()?, member.group).write().await;
         let image = node.metadata.image_full();
         let status = node.groups.status(member.group, image.clone()).await.ok()??;
         // A client's offset must never be replaced, whether it arrived after the survey or is in an open transaction.

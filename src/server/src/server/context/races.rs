@@ -38,7 +38,7 @@ impl<'a> Racing<'a> {
     /// Returns `None` without races, for the cluster's own requests, and if a fault that the test has set may apply.
     #[inline]
     pub fn of(context: &'a RequestContext) -> Option<Racing<'a>> {
-        let (tap, controls) = (context.tap.as_deref()?, context.node().controls.as_ref()?);
+        let (tap, controls) = (context.tap.as_deref()?, context.node().testing.controls.as_ref()?);
         let races = controls.races.get()?;
         let is_spared = context.connection.is_own || context.connection.is_of_node() || context.may_be_hit();
         (!is_spared).then_some(Racing { context, tap, controls, races })

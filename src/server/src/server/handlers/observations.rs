@@ -33,7 +33,7 @@ pub async fn read_part(node: &Arc<Node>, part: u8) -> Option<Vec<u8>> {
     let node = Arc::clone(node);
     let encode = move || match part {
         _ if part == Part::Observations as u8 => serde_json::to_vec(&node.observations()?).ok(),
-        _ if part == Part::Connections as u8 => serde_json::to_vec(&node.observer.as_ref()?.connections()).ok(),
+        _ if part == Part::Connections as u8 => serde_json::to_vec(&node.testing.observer.as_ref()?.connections()).ok(),
         ACTIVITY_PART => serde_json::to_vec(&node.activity()?).ok(),
         _ => None,
     };

@@ -22,7 +22,8 @@ pub(crate) type OnResponse = Box<dyn FnOnce(&RequestContext, &mut dyn Any) + Sen
 #[inline]
 pub(crate) fn adapt(context: &RequestContext, request: &dyn Any) -> Option<OnResponse> {
     let node = context.node();
-    let has_features = node.observer.is_some() || node.controls.is_some() || node.config.strictness().is_strict();
+    let has_features =
+        node.testing.observer.is_some() || node.testing.controls.is_some() || node.config.strictness().is_strict();
     if has_features { run_adapter(context, request) } else { None }
 }
 

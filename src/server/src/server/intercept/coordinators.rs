@@ -25,7 +25,7 @@ pub(crate) async fn ask_as_member(
     if let Some(chaos) = UnderChaos::of(context) {
         Box::pin(chaos.before_member_request(group_id, &request)).await;
     }
-    let (member_ids, epoch) = if node.controls.is_some() { senders(&request) } else { (Vec::new(), 0) };
+    let (member_ids, epoch) = if node.testing.controls.is_some() { senders(&request) } else { (Vec::new(), 0) };
     let observed = Observing::of(context).and_then(|it| Some((it, it.member_request(group_id, &request)?)));
     let response = node.groups.request(group_id, request).await;
     if let Some((observing, pending)) = observed {

@@ -52,7 +52,7 @@ impl<'a> StrictFirstUse<'a> {
 
     /// Returns Metadata's error for a topic that is being created.
     pub fn creation_error(self) -> KafkaError {
-        match is_before(self.node.as_version, FIRST_WITH_KRAFT) {
+        match is_before(self.node.testing.as_version, FIRST_WITH_KRAFT) {
             true => KafkaError::LeaderNotAvailable,
             false => KafkaError::UnknownTopicOrPartition,
         }
@@ -79,7 +79,7 @@ pub(super) fn check_producer_ids(context: &RequestContext) -> Result<(), KafkaEr
     let Some(StrictFirstUse { node, began }) = StrictFirstUse::of(context, Leniency::FirstProducerId) else {
         return Ok(());
     };
-    let waits = is_before(node.as_version, FIRST_WITHOUT_PRODUCER_ID_WAIT);
+    let waits = is_before(node.testing.as_version, FIRST_WITHOUT_PRODUCER_ID_WAIT);
     if !waits && node.creating.first_use.hides_producer_ids(began) {
         Err(KafkaError::CoordinatorLoadInProgress)
     } else {

@@ -79,7 +79,7 @@ pub(crate) struct PartitionRead<'a> {
 /// Passes an observation to the readers. It is built only if the node has any.
 #[inline]
 pub(crate) fn observe<'a>(context: &RequestContext, observation: impl FnOnce() -> Observation<'a>) {
-    if context.node().observer.is_some() {
+    if context.node().testing.observer.is_some() {
         publish(context, &observation());
     }
 }

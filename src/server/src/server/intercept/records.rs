@@ -55,7 +55,7 @@ impl FetchRules {
             pause,
             strictness: if is_consumer { context.node().config.strictness() } else { Strictness::default() },
             expects_faults: context.may_be_hit(),
-            is_observed: is_consumer && context.node().observer.is_some(),
+            is_observed: is_consumer && context.node().testing.observer.is_some(),
         }
     }
 
@@ -71,7 +71,9 @@ impl FetchRules {
 
     /// Tells a reset in which partitions the consumer has a position, and knows the leader.
     pub fn report_positions<'a>(&self, context: &RequestContext, partitions: impl Iterator<Item = &'a FetchPartition>) {
-        let (Some(Pause::ShowingErrors), Some(controls)) = (self.pause, &context.node().controls) else { return };
+        let (Some(Pause::ShowingErrors), Some(controls)) = (self.pause, &context.node().testing.controls) else {
+            return;
+        };
         for FetchPartition { topic, partition, .. } in partitions {
             let topic = topic.as_deref().unwrap_or_default();
             if context.may(Operation::Read, Resource::Topic(topic))

@@ -36,7 +36,7 @@ impl<'a> Observing<'a> {
     /// brokers, which write seeds, dead letters and the records of the test controls.
     #[inline]
     pub(crate) fn appended(context: &RequestContext, replica: &Replica, info: &AppendInfo, transaction: Option<i64>) {
-        let Some(observer) = &context.node().observer else { return };
+        let Some(observer) = &context.node().testing.observer else { return };
         let Some(place) = place_of(replica) else { return };
         let append =
             Append { offsets: info.first_offset..info.last_offset + 1, max_timestamp: info.max_timestamp, transaction };

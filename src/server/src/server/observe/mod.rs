@@ -39,14 +39,14 @@ impl<'a> Observing<'a> {
     /// Observes at the time when the request arrived. Returns `None` without diagnoses, and for the requests of nodes.
     #[inline]
     pub fn of(context: &'a RequestContext) -> Option<Observing<'a>> {
-        let observer = context.node().observer.as_ref().filter(|_| is_of_client(&context.connection))?;
+        let observer = context.node().testing.observer.as_ref().filter(|_| is_of_client(&context.connection))?;
         Some(Observing { observer, connection: &context.connection, now: context.received })
     }
 
     /// Observes at the present time.
     #[inline]
     pub fn of_connection(connection: &'a ConnectionInfo) -> Option<Observing<'a>> {
-        let observer = connection.node.observer.as_ref().filter(|_| is_of_client(connection))?;
+        let observer = connection.node.testing.observer.as_ref().filter(|_| is_of_client(connection))?;
         Some(Observing { observer, connection, now: connection.node.clock.now() })
     }
 
@@ -97,7 +97,7 @@ impl<'a> Observing<'a> {
     pub fn got_new_topic(&self, topic: &str, client_id: &str, metadata_version: i16) {
         let ConnectionInfo { node, number, .. } = self.connection;
         // With ZooKeeper, Kafka returns LEADER_NOT_AVAILABLE, which these clients expect.
-        if !is_before(node.as_version, FIRST_WITH_KRAFT) {
+        if !is_before(node.testing.as_version, FIRST_WITH_KRAFT) {
             let is_only_broker = node.metadata.image().brokers().nth(1).is_none();
             let creation = AutoCreation { topic, client_id, metadata_version, is_only_broker };
             strict_notice::log(self.observer.strict_notice.lock().on_auto_created(*number, creation));
@@ -238,7 +238,7 @@ pub fn peer_left(connection: &ConnectionInfo) {
 }
 
 pub fn closed(connection: &ConnectionInfo) {
-    let Some(observer) = &connection.node.observer else { return };
+    let Some(observer) = &connection.node.testing.observer else { return };
     // Do this for nodes too, because a Kafka follower is listed as a client until its first fetch.
     observer.remove_connection(connection.number);
     if let Some(observing) = Observing::of_connection(connection) {

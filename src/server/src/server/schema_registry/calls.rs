@@ -41,7 +41,7 @@ enum Attempt {
 /// Handles a schema registry call. `sender` is `None` for a call that has come to this node's own port.
 pub async fn answer(node: &Arc<Node>, call: &Call, sender: Option<Sender>) -> Reply {
     // A broker that forwards a client's call has already paused it for any reset in progress.
-    let controls = node.controls.as_ref().filter(|_| sender != Some(Sender::Broker));
+    let controls = node.testing.controls.as_ref().filter(|_| sender != Some(Sender::Broker));
     let reply = answer_when_released(node, call, sender, controls).await;
     // `ottla schema-registry` keeps no state, so its broker reports its clients' calls.
     if sender == Some(Sender::Port) {

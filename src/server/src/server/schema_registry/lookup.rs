@@ -65,7 +65,9 @@ async fn ask_across_resets(node: &Arc<Node>, question: &Question) -> Result<Verd
     loop {
         let result = ask(node, question).await;
         let is_accepted = matches!(result, Ok(Verdict::Accepted));
-        let Some(controls) = node.controls.as_ref().filter(|it| !is_accepted && it.is_held()) else { return result };
+        let Some(controls) = node.testing.controls.as_ref().filter(|it| !is_accepted && it.is_held()) else {
+            return result;
+        };
         controls.released().await;
     }
 }

@@ -24,7 +24,7 @@ impl KeptTopics {
     /// Neither is a topic for which the seed names offsets, because the seed recreates it with those.
     pub async fn read(node: &Arc<Node>, snapshot: Option<&Snapshot>) -> KeptTopics {
         let image = node.metadata.image_full();
-        let seed = node.seeding.kept();
+        let seed = node.testing.seeding.kept();
         let declared = seed.as_ref().map_or(&[][..], |seed| &seed.declared.topics);
         let comes_back = |name: &str| match snapshot {
             Some(snapshot) => snapshot.image.topic(name).is_some(),

@@ -33,10 +33,10 @@ impl<'a> Writer<'a> {
     /// Returns a writer, or fails if the web UI is read-only. Waits while the test controls are blocking client
     /// requests.
     pub async fn admit(node: &'a Arc<Node>, user: &'a User) -> Answer<Writer<'a>> {
-        if !node.ui_writes {
+        if !node.testing.ui_writes {
             return Err(Refusal::forbidden("the web UI is read-only: changes need --ui-write or --test-controls"));
         }
-        if let Some(controls) = &node.controls {
+        if let Some(controls) = &node.testing.controls {
             controls.released().await;
         }
         Ok(Writer { node, user })

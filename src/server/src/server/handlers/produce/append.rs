@@ -113,7 +113,7 @@ pub(super) async fn append(
     }
     let mut enlarged = None;
     let validated = loop {
-        match validate(&replica, &settings, &records, version, node.skipped.after(context.received)).await {
+        match validate(&replica, &settings, &records, version, node.testing.skipped.after(context.received)).await {
             Some(Ok(validated)) if !validated.recompressed || validated.size_in_bytes() <= records.len() => {
                 break validated;
             }
