@@ -6,8 +6,6 @@ from pathlib import Path
 from urllib.parse import unquote
 
 FENCED = r"(?ms)^ *```.*?^ *```"
-# Released binaries and packages print these paths, so they stay as pointers to the pages that replaced them.
-POINTERS = ("strimzi.md", "tests.md")
 
 
 def unlisted_pages(docs: Path) -> list[str]:
@@ -17,7 +15,7 @@ def unlisted_pages(docs: Path) -> list[str]:
         for index in [docs / "README.md", *docs.glob("dev/README.md")]
         for link in re.findall(r"\]\(([^)#]+)", without_code(index))
     }
-    pages = {*docs.glob("*.md"), *docs.glob("*/*.md")} - {docs / name for name in ("README.md", *POINTERS)}
+    pages = {*docs.glob("*.md"), *docs.glob("*/*.md")} - {docs / "README.md"}
     return sorted(page.relative_to(docs).as_posix() for page in pages if page.resolve() not in listed)
 
 

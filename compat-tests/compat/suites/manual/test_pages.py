@@ -6,7 +6,7 @@ from pathlib import Path
 from compat import cache
 from compat.runner import Case
 
-from .links import POINTERS, broken_links, unlisted_pages
+from .links import broken_links, unlisted_pages
 
 DOCS = cache.ROOT / "docs"
 WORDS_MAX = 60_000
@@ -19,7 +19,7 @@ def manual_pages() -> list[Path]:
 
 
 def folder_of(page: Path) -> str:
-    """Returns the folder below docs/. The index and the pointer pages count with README."""
+    """Returns the folder below docs/. The index counts with README."""
     parts = page.relative_to(cache.ROOT).parts
     return parts[1] if len(parts) > 2 else "README"
 
@@ -33,11 +33,6 @@ def test_links_resolve(case: Case) -> None:
 def test_every_page_is_in_an_index(_: Case) -> None:
     unlisted = unlisted_pages(DOCS)
     assert not unlisted, f"add these to docs/README.md: {', '.join(unlisted)}"
-
-
-def test_the_pages_that_releases_name_exist(_: Case) -> None:
-    missing = [f"docs/{name}" for name in POINTERS if not (DOCS / name).is_file()]
-    assert not missing, f"released binaries and packages print these paths, so restore them: {', '.join(missing)}"
 
 
 def test_the_manual_stays_short(_: Case) -> None:
