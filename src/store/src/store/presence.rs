@@ -1,5 +1,11 @@
 //! Checks whether the store has a segment, without reading its records.
 //!
+//! A segment is three objects: its log, its indexes and its manifest. [`Store::presence`] compares the sizes of all
+//! three, and [`Store::shows`] only looks for the log.
+//!
+//! A lookup of a size returns two nested results. The outer error means that the store failed. The inner one is the
+//! store's response that there is no object to see: [`Presence::Absent`] or [`Presence::Forbidden`].
+//!
 //! Invariant: a store that fails or does not respond causes an error, never a [`Presence`].
 
 use super::{Store, content};
@@ -25,12 +31,12 @@ pub enum Presence {
 
 impl Store {
     pub async fn presence(&self, segment: &RemoteSegment) -> Result<Presence> {
-        let (manifest, log, indexes) = tokio::try_join!(
+        let (manifest_size, log_size, indexes_size) = tokio::try_join!(
             self.size_of(segment, MANIFEST),
             self.size_of(segment, LOG),
             self.size_of(segment, INDEXES)
         )?;
-        let (log_bytes, index_bytes) = match (manifest, log, indexes) {
+        let (log_bytes, index_bytes) = match (manifest_size, log_size, indexes_size) {
             (Ok(manifest), Ok(log), Ok(indexes)) if manifest <= RESPONSE_BYTES_MAX as u64 => (log, indexes),
             (Err(Presence::Absent), Err(Presence::Absent), Err(Presence::Absent)) => return Ok(Presence::Absent),
             (Err(_), Err(_), Err(_)) => return Ok(Presence::Forbidden),

@@ -1,4 +1,8 @@
-//! Runs the web UI's scan for `/control/records`, up to the last stable offsets.
+//! Reads committed records for `/control/records`, with the scan that the web UI uses.
+//!
+//! A query first waits for an *allowance*, its share of the memory for reading records. Its [`Lease`] holds that share
+//! until the response is sent. The query asks for the larger [`Need`], because it never truncates a record. [`Exact`]
+//! makes the scan keep only the committed records that the caller's [`Selector`] matches, and count the others.
 
 use super::allowance::{Allowances, Lease, Need};
 use super::batches::Unreadable;
@@ -21,16 +25,17 @@ pub const RECORDS_MAX: usize = 10_000;
 /// The size of the records in a response: their bytes, and their decoded JSON.
 const BYTES_MAX: usize = 16 << 20;
 
-/// The selected records of some ranges of offsets. They keep their allowance until they are dropped or sent.
+/// The matching records in one range of offsets for each partition.
 #[derive(Debug)]
 pub struct Committed<'a> {
-    /// Each as JSON.
+    /// Each record as JSON text.
     pub records: Vec<String>,
-    /// Why selected records are left out.
+    /// The reason, if a limit has left out matching records.
     pub truncated: Option<String>,
     /// How far each partition has been read. It is before the end of its range if its leader did not respond.
     pub reached: BTreeMap<i32, i64>,
     pub skipped: Skipped,
+    /// Keeps the memory of `records` reserved until they are dropped or sent.
     lease: Lease<'a>,
 }
 

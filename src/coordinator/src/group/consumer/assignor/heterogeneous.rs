@@ -1,5 +1,10 @@
-//! `uniform` where members subscribe to different topics. Free partitions go to the members that have the fewest, and
-//! then one topic after the other is balanced.
+//! The assignor `uniform` for members that subscribe to different topics, as in Kafka's
+//! `UniformHeterogeneousAssignmentBuilder`. Members and topics are identified by their indexes. A member's *load* is
+//! the number of partitions that it has, of all topics.
+//!
+//! 1. The topics are sorted: most partitions per subscriber first, then fewest subscribers, then by id.
+//! 2. Each partition without an owner goes to the subscriber with the lowest load.
+//! 3. Topic by topic, partitions move from the highest loads to the lowest, until a full round moves nothing.
 
 use super::{Subscriber, Topic, sorted};
 use std::collections::HashMap;
@@ -10,14 +15,15 @@ const ROUNDS_MAX: usize = 16;
 pub(super) fn assign(members: &[Subscriber<'_>], topics: &mut [Topic]) {
     let mut loads = vec![0; members.len()];
     topics.iter().flat_map(|topic| &topic.owners).flatten().for_each(|owner| loads[*owner] += 1);
-    // Topics with the most partitions for each subscriber come first.
     let order = sorted((0..topics.len()).collect(), &|one, other| {
         let one = &topics[one];
         let other = &topics[other];
+        // Cross-multiplying compares the partitions per subscriber without a division.
         let share = |of: &Topic, by: &Topic| of.owners.len() * subscribers(by).len();
+        // Java compares the halves of an id as signed numbers.
         let signed = |topic: &Topic| (topic.id.as_u64_pair().0.cast_signed(), topic.id.as_u64_pair().1.cast_signed());
-        let counts = subscribers(one).len().cmp(&subscribers(other).len());
-        share(other, one).cmp(&share(one, other)).then(counts).then(signed(one).cmp(&signed(other)))
+        let by_subscribers = subscribers(one).len().cmp(&subscribers(other).len());
+        share(other, one).cmp(&share(one, other)).then(by_subscribers).then(signed(one).cmp(&signed(other)))
     });
     for &at in &order {
         if topics[at].owners.iter().all(Option::is_some) {
@@ -29,9 +35,9 @@ pub(super) fn assign(members: &[Subscriber<'_>], topics: &mut [Topic]) {
             loads[member] += 1;
         }
     }
-    let shared: Vec<usize> = order.into_iter().filter(|at| subscribers(&topics[*at]).len() > 1).collect();
+    let movable: Vec<usize> = order.into_iter().filter(|at| subscribers(&topics[*at]).len() > 1).collect();
     let mut last_changed = None;
-    for &at in shared.iter().cycle().take(ROUNDS_MAX * shared.len()) {
+    for &at in movable.iter().cycle().take(ROUNDS_MAX * movable.len()) {
         if last_changed == Some(at) {
             break;
         }

@@ -5,18 +5,25 @@ import java.util.Map;
 import java.util.function.UnaryOperator;
 
 /**
- * Where {@link Controls#records} begins: at the start of the test, or at the last reset. A start is an opaque string
- * from the broker, or empty for the beginning. JUnit runs a test on the thread of its callbacks.
+ * Remembers where {@link Controls#records} begins to read, so that a test sees only the records that were written after
+ * it began, or after the last reset.
+ *
+ * <p>A <em>start</em> is the end offsets of all partitions at one moment, as an opaque string from the broker's
+ * {@code /control/start}. The empty string means the beginning of every topic. Tests can run in parallel, so each has
+ * its own start. It is found by the thread, because JUnit runs a test on the thread of its callbacks.
  */
 final class Starts {
-    /** A start that could not be taken, or the part of one. The broker rejects a query for it with an explanation. */
+    /**
+     * Stands for a start, or an offset in one, that the broker could not return, for example while a node was down. The
+     * broker rejects a query that needs it, with an explanation.
+     */
     static final String UNKNOWN = "?";
 
     /** For threads without a start of their own. It is no later than the start of any running test. */
     private String shared = "";
     private final Map<Thread, String> ofTests = new HashMap<>();
 
-    /** Begins the test of this thread, and returns what ends it. */
+    /** Records the start of the test on this thread. Run the result when the test ends. */
     synchronized Runnable begin(String start) {
         Thread test = Thread.currentThread();
         if (ofTests.isEmpty()) {
@@ -26,16 +33,16 @@ final class Starts {
         return () -> end(test);
     }
 
-    /** For a reset, after which the earlier offsets mean nothing. */
+    /** Gives every test this start. Call it after a reset, which invalidates earlier offsets. */
     synchronized void replaceAll(String start) {
         shared = start;
         ofTests.replaceAll((test, earlier) -> start);
     }
 
-    /** Replaces each start that has unknown parts. */
-    synchronized void complete(UnaryOperator<String> ask) {
+    /** Has {@code askBroker} fill in each start that contains {@link #UNKNOWN}. Equal starts share one request. */
+    synchronized void complete(UnaryOperator<String> askBroker) {
         Map<String, String> completed = new HashMap<>();
-        UnaryOperator<String> complete = it -> it.contains(UNKNOWN) ? completed.computeIfAbsent(it, ask) : it;
+        UnaryOperator<String> complete = it -> it.contains(UNKNOWN) ? completed.computeIfAbsent(it, askBroker) : it;
         shared = complete.apply(shared);
         ofTests.replaceAll((test, start) -> complete.apply(start));
     }
