@@ -151,8 +151,6 @@ def install_command(words: str) -> str:
 
 
 def main(only: list[str] | None) -> int:
-    # github-actions is an older name of run.
-    only = ["run" if name == "github-actions" else name for name in only or []]
     if unknown := set(only or []) - set(USES):
         raise SystemExit(f"no such package: {', '.join(unknown)}; there are {', '.join(USES)}")
     report = summary.Report("packages")
