@@ -233,41 +233,21 @@ class Pages(unittest.TestCase):
 
 
 class BenchmarkFlags(unittest.TestCase):
-    def settled(self, line: str) -> tuple[argparse.Namespace, str]:
+    def settled(self, line: str) -> argparse.Namespace:
         parser = argparse.ArgumentParser()
         flags.add(parser)
         args = parser.parse_args(line.split())
-        with contextlib.redirect_stdout(io.StringIO()) as said:
-            flags.settle(parser, args)
-        return args, said.getvalue()
-
-    def test_a_shorthand_says_what_it_measures(self) -> None:
-        for line, key in {
-            "--costs --pairs 1": "write",
-            "--security": "read-tls",
-            "--transactions --against other": "transactions",
-            "--groups": "commits",
-            "--shares": "shares",
-            "--cluster --only gaps": "cluster",
-        }.items():
-            args, said = self.settled(line)
-            self.assertIn(key, args.stream)
-            self.assertIn(f"--stream {key}", said)
-
-    def test_resources_is_the_start_unless_builds_are_compared(self) -> None:
-        args, _ = self.settled("--resources --pairs 1 --scale 0.02")
-        self.assertEqual((args.start, args.runs, args.kafka_runs, args.no_document), (True, 2, 1, True))
-        args, _ = self.settled("--resources --against other")
-        self.assertEqual((args.start, args.stream), (False, flags.FULL_SPEED))
+        flags.settle(parser, args)
+        return args
 
     def test_only_a_run_that_writes_a_page_waits_for_a_quiet_machine(self) -> None:
-        waiting = ["", "--all", "--start", "--resources", "--tiered"]
+        waiting = ["", "--all", "--start", "--tiered"]
         others = ["--no-document", "--render", "--count", "--floor", "--stream 1", "--scale 0.5", "--against other"]
-        found = [line for line in waiting + others if flags.measures_for_a_page(self.settled(line)[0])]
+        found = [line for line in waiting + others if flags.measures_for_a_page(self.settled(line))]
         self.assertEqual(found, waiting)
 
     def test_the_floor_goes_with_no_other_benchmark(self) -> None:
-        for other in ("--start", "--stream 1", "--costs", "--perf file", "--count", "--all"):
+        for other in ("--start", "--stream 1", "--perf file", "--count", "--all"):
             with contextlib.redirect_stderr(io.StringIO()) as said, self.assertRaises(SystemExit):
                 self.settled(f"--floor {other}")
             self.assertIn("not go with", said.getvalue())

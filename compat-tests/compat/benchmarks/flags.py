@@ -13,15 +13,6 @@ STREAMS = [*"12345", "cluster", "silent", "silent-10", "silent-2000"]
 KEYS = [*FULL_SPEED, "write-cluster", "write-disk", "clients", "replay", *STREAMS]
 DEFAULT_SECONDS = 2.0
 COUNTED = ["startup", "small", "large", "commit", "partitions", "idle", "replicated"]
-# Each of these flags is shorthand for some cases of the table.
-SHORTHANDS = {
-    "costs": FULL_SPEED,
-    "security": ["write-tls", "read-tls"],
-    "transactions": ["transactions"],
-    "groups": ["commits"],
-    "shares": ["shares"],
-    "cluster": ["cluster"],
-}
 OTHER_BENCHMARKS = {
     "start": "process start to first record, idle memory and size",
     "tiered": "tiered storage, into docs/dev/benchmarks-tiered.md",
@@ -31,7 +22,6 @@ OTHER_BENCHMARKS = {
     "partitions": "idle cost, failover and restart of three nodes with 10,000 partitions; writes no page",
     "controllers": "elections of three controllers with 1,000,000 partitions and 100 simulated brokers; writes no page",
     "sizing": "memory, open files and restart time by segments, connections and committed offsets; writes no page",
-    "resources": "the same as --start; with --against the same as --costs",
 }
 
 
@@ -40,7 +30,7 @@ def add(parser: argparse.ArgumentParser) -> None:
     flag("--stream", action="append", default=[], choices=KEYS, help="this case alone, without the pages")
     flag("--all", action="store_true", help="all cases; default: those of docs/start/performance.md")
     flag("--render", action="store_true", help="write the pages from this binary's kept results, without measuring")
-    flag("--rounds", "--pairs", type=int, default=5, help="turns of each broker")
+    flag("--rounds", type=int, default=5, help="turns of each broker")
     flag("--seconds", type=float, default=DEFAULT_SECONDS, help="length of a stream's round; others grow with it")
     flag("--scale", type=float, default=1.0, help="multiplies sizes, rates, times, clients and partitions")
     flag("--against", action="append", metavar="BINARY", help="another build, to compare with instead of Apache Kafka")
@@ -54,25 +44,18 @@ def add(parser: argparse.ArgumentParser) -> None:
         flag(f"--{name}", action="store_true", help=what)
     flag("--runs", type=int, default=100, help="with --start: starts for each client")
     flag("--kafka-runs", type=int, help="with --start: fewer of them for Apache Kafka")
-    for name, keys in SHORTHANDS.items():
-        flag(f"--{name}", action="store_true", help=f"the same as {as_flags(keys)}")
-    flag("--only", choices=["gaps", "first_ack", "many", "warm"], help="is accepted, and has no effect")
-
-
-def as_flags(keys: list[str]) -> str:
-    return " ".join(f"--stream {key}" for key in keys)
 
 
 def settle(parser: argparse.ArgumentParser, args: argparse.Namespace) -> None:
-    """Expands shorthand flags, and rejects invalid combinations."""
+    """Rejects invalid combinations."""
     for flag, value in (("--rounds", args.rounds), ("--seconds", args.seconds), ("--scale", args.scale)):
         if not value > 0:
             parser.error(f"{flag} {value} must be more than 0")
-    choices = [name for name in (*OTHER_BENCHMARKS, *SHORTHANDS, "stream") if getattr(args, name.replace("-", "_"))]
+    choices = [name for name in (*OTHER_BENCHMARKS, "stream") if getattr(args, name.replace("-", "_"))]
     if (args.all or args.render) and (choices or args.count is not None):
         parser.error("--all and --render do not go with another benchmark or a choice of cases")
     if args.count is not None:
-        for name in (*OTHER_BENCHMARKS, *SHORTHANDS, "stream", "perf", "diagnoses"):
+        for name in (*OTHER_BENCHMARKS, "stream", "perf", "diagnoses"):
             if getattr(args, name.replace("-", "_")):
                 parser.error(f"--count does not go with --{name}")
         return
@@ -84,14 +67,6 @@ def settle(parser: argparse.ArgumentParser, args: argparse.Namespace) -> None:
         if args.against:
             parser.error("--diagnoses does not go with --against")
         args.against = without_diagnoses()
-    if args.resources and args.against:
-        print("--resources with --against measures the same as --costs")
-        args.costs = True
-    elif args.resources:
-        args.start, args.runs = True, max(1, int(args.runs * args.scale))
-        args.kafka_runs = min(args.rounds, args.runs) if args.kafka_runs is None else args.kafka_runs
-        args.no_document |= args.scale != 1
-        print(f"--resources measures the same as --start --runs {args.runs} --kafka-runs {args.kafka_runs}")
     is_alone = args.start or args.tiered or args.slow_store
     if is_alone and args.against:
         parser.error("--against does not go with --start, --tiered or --slow-store")
@@ -108,12 +83,6 @@ def settle(parser: argparse.ArgumentParser, args: argparse.Namespace) -> None:
         parser.error("--floor does not go with another benchmark, --stream or --perf")
     if args.only_ottla and args.against:
         parser.error("--only-ottla does not go with --against")
-    for name, keys in SHORTHANDS.items():
-        if getattr(args, name):
-            print(f"--{name} measures the same as {as_flags(keys)}")
-            args.stream = [*args.stream, *keys]
-    if args.only:
-        print(f"--only {args.only} has no effect")
 
 
 def without_diagnoses() -> str:
