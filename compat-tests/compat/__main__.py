@@ -84,7 +84,7 @@ def main():
     bank = suite("transactions", "transactions of four libraries while clients and nodes fail ($OTTLA_ROUNDS times)")
     bank.add_argument("--only", default="", help="a regular expression that names of faults match; default: all")
     bank.add_argument("--restarts", action="store_true", help="instead, count how often copiers on librdkafka hang after restarts")
-    suites.add_parser("upgrade", help="a cluster moves from each release to this build and back, under load ($OTTLA_UPGRADE=full: all of it)")
+    suites.add_parser("upgrade", help="a cluster moves from the last release to this build and back, under load ($OTTLA_UPGRADE=full: every node)")
     security = suites.add_parser("security", help="TLS, SASL and ACLs with stock clients and tools ($OTTLA_TEST_SIZE=full: Java 8, a mixed cluster)")
     security.add_argument("--against", "--target", dest="target", choices=["ottla", "kafka"], default="ottla", help="the broker under test")
     security.add_argument("--only", action="append", choices=["stores", "clients", "tools", "cluster", "strimzi", "secrets"], help="a part; default: all")

@@ -1,5 +1,4 @@
-"""Transactions in a cluster whose brokers are not alike: some are of a release without transactions, or one is Apache Kafka's.
-Such a release has no consumer (KIP-848), share or streams groups either.
+"""Transactions in a cluster that has brokers of both Ottla and Apache Kafka.
 
 The requests are the steps of compat-tests/replies/transactions.steps, so that each goes to the broker that is meant.
 """
@@ -8,7 +7,6 @@ import contextlib
 import itertools
 from collections.abc import Iterator
 from dataclasses import dataclass
-from pathlib import Path
 
 from . import cases, nodes, replies, summary
 
@@ -20,13 +18,7 @@ GROUP, TRANSACTION = 0, 1
 PRODUCED = "/responses/0/partitionResponses/0/errorCode"
 FETCHED = "/responses/0/partitions/0"
 PARTITION = "/topics/0/partitions/0"
-INVALID_PRODUCER_EPOCH, TRANSACTIONAL_ID_AUTHORIZATION_FAILED, UNSTABLE_OFFSET_COMMIT, TRANSACTION_ABORTABLE = 47, 53, 88, 120
-UNSUPPORTED_VERSION = 35
-JOINS = {
-    "consumer": "ConsumerGroupHeartbeat@1 {groupId:'%s',memberId:'m',rebalanceTimeoutMs:60000,subscribedTopicNames:[],topicPartitions:[]}",
-    "share": "ShareGroupHeartbeat@1 {groupId:'%s',memberId:'m',subscribedTopicNames:['absent']}",
-    "streams": "StreamsGroupHeartbeat@1 {groupId:'%s',memberId:'m',rebalanceTimeoutMs:60000,activeTasks:[],standbyTasks:[],warmupTasks:[],topology:{}}",
-}
+INVALID_PRODUCER_EPOCH, UNSTABLE_OFFSET_COMMIT, TRANSACTION_ABORTABLE = 47, 88, 120
 # Versions of Produce, TxnOffsetCommit and EndTxn, by whether the client adds partitions itself.
 VERSIONS = {True: (11, 4, 4), False: (12, 5, 5)}
 
@@ -63,43 +55,10 @@ def client() -> Iterator[Client]:
         yield Client(replies.Runner(jvm, None, cases.parse(STEPS)))
 
 
-def with_release(report: summary.Report, release: str, released: Path) -> None:
-    today = nodes.ottla_binary()
-    with nodes.Cluster("ottla", settings=SETTINGS, binary=released) as cluster, client() as asking:
-        one, two, three = cluster.nodes
-        # What a broker served before its restart does not count.
-        for moves, behind in (({one: today, two: today}, three), ({one: released, three: today}, one)):
-            move(moves)
-            are_refused(asking, cluster.nodes, report, f"{release}: only node {behind.id} is of the release")
-            for node, (kind, join) in itertools.product((node for node in cluster.nodes if node is not behind), JOINS.items()):
-                reply = asking.runner.ask(node, f"{join % 'early'} until /errorCode!=15")
-                report.check(f"{release}: node {node.id} refuses {kind} groups while node {behind.id} is of the release",
-                             replies.at(reply, "/errorCode") == UNSUPPORTED_VERSION, reply)
-        move({one: today})
-        work(asking, [(one, two), (two, three), (three, one)], report, f"{release}: all have moved")
-        for node, (kind, join) in itertools.product(cluster.nodes, JOINS.items()):
-            reply = asking.runner.ask(node, f"{join % asking.key_at(node, GROUP, f'late-{kind}')} until /errorCode=0")
-            report.check(f"{release}: all have moved: node {node.id} has {kind} groups", replies.at(reply, "/errorCode") == 0, reply)
-
-
 def with_kafka(report: summary.Report) -> None:
     with nodes.Cluster("ottla", controllers=1, kinds={3: "kafka"}, settings=SETTINGS) as cluster, client() as asking:
         ours, kafka = cluster.node(1), cluster.node(3)
         work(asking, [(ours, kafka), (kafka, ours)], report, "a broker of Apache Kafka among ours")
-
-
-def move(binaries: dict[nodes.Ottla, Path]) -> None:
-    for node, binary in binaries.items():
-        node.binary = binary
-        replies.restarted(node)
-
-
-def are_refused(asking: Client, brokers: list[nodes.Node], report: summary.Report, case: str) -> None:
-    for node, step in itertools.product(brokers, ("FindCoordinator@2 {key:'early',keyType:1}", "init@5 id=early")):
-        reply = asking.runner.ask(node, f"{step} until /errorCode!=15")
-        report.check(f"{case}: node {node.id} refuses {step}", replies.at(reply, "/errorCode") == TRANSACTIONAL_ID_AUTHORIZATION_FAILED, reply)
-    reply = asking.runner.ask(brokers[0], "Metadata@12 {topics:null}")
-    report.check(f"{case}: there is no topic of transactions", replies.at(reply, "/topics") == [], reply)
 
 
 def work(asking: Client, pairs: list[tuple[nodes.Node, nodes.Node]], report: summary.Report, case: str) -> None:

@@ -1,9 +1,8 @@
-"""A cluster moves from each release to this build and back, node by node, under load (compat-tests/cluster/ClusterLoad.java checks what
-was acknowledged and read). Nothing new is used meanwhile, so every release opens what this build has written. Then it moves for
-good, and its features are raised. Transactions among brokers that are not alike are in mixed.py.
+"""A cluster moves from the last release to this build and back, node by node, under load (compat-tests/cluster/ClusterLoad.java checks
+what was acknowledged and read). Nothing new is used meanwhile, so the release opens what this build has written. Then it moves for
+good, its features are raised, and a disk is replaced. Transactions with a broker of Apache Kafka are in mixed.py.
 
-At gate size one of the three nodes moves back, and only the first and the last release are tried; with $OTTLA_UPGRADE=full all
-nodes and releases are. The binary of a release is built once, from the history.
+At gate size one of the three nodes moves back, and with $OTTLA_UPGRADE=full all do. The release's binary is built once, from the history.
 """
 
 import os
@@ -16,11 +15,10 @@ from pathlib import Path
 
 from . import cache, cluster, mixed, nodes, oracles, summary, tools, workspace
 
-# Commits that count as releases.
-RELEASES = ["a032c6e", "18550c9", "aee1a35", "734412a6", "2d055a2b", "76a217ae", "e119305c"]
-WITHOUT_TRANSACTIONS = {"a032c6e"}
-# They have the feature levels of Kafka 4.3 at most.
-WITH_FORMER_LEVELS = {"a032c6e"}
+# The commit of the last release, which scripts/keep-format sets.
+BASELINE = "e119305c"
+# A metadata.version that it supports.
+BASELINE_LEVEL = "4.4-IV2"
 
 
 def is_known(commit: str) -> bool:
@@ -60,34 +58,27 @@ def released_binary(commit: str, optimised: bool = True) -> Path:
     return cache.ensure(f"released-{profile}-{commit}", [commit], build) / "ottla"
 
 
-def move(run, report, release, moving, binary, name):
+def move(run, report, moving, binary, name):
     for node in moving:
         code, _ = node.stop()
-        report.check(f"{release}: node {node.id} stops cleanly before it is {name}", code == 0, f"code {code}")
+        report.check(f"node {node.id} stops cleanly before it is {name}", code == 0, f"code {code}")
         node.binary = binary
         node.start()
         took = run.is_in_sync()
         run.goes_on()
-        print(f"  {release}: node {node.id} is {name}; all were in sync {took:.1f} s later", flush=True)
+        print(f"  node {node.id} is {name}; all were in sync {took:.1f} s later", flush=True)
 
 
-def move_for_good(run: cluster.Run, report: summary.Report, release: str, jvm: tools.ToolJvm) -> None:
-    *first, last = run.cluster.nodes
-    today, at = nodes.ottla_binary(), first[0].bootstrap
-    move(run, report, release, first, today, "of this build for good")
-    if release in WITH_FORMER_LEVELS:
-        ran = tools.move_up(jvm, at)
-        report.check(f"{release}: one node of the release keeps the levels down", ran.exit != 0 and "only supports" in ran.out, ran)
-        ran = jvm.run("kafka-cluster", ["unregister-controller", "--id", "9", "--bootstrap-server", at])
-        report.check(f"{release}: what the release does not know is refused", "does not support" in ran.out, ran)
-    move(run, report, release, [last], today, "of this build for good")
+def move_for_good(run: cluster.Run, report: summary.Report, jvm: tools.ToolJvm) -> None:
+    at = run.cluster.nodes[0].bootstrap
+    move(run, report, run.cluster.nodes, nodes.ottla_binary(), "of this build for good")
     run.wait(lambda: tools.move_up(jvm, at).exit == 0, "the levels are not raised")
     level = tools.metadata_version(jvm, at)
-    report.check(f"{release}: the levels are raised", level == tools.LATEST_LEVEL, level)
+    report.check("the levels are raised", level == tools.LATEST_LEVEL, level)
     run.goes_on()
 
 
-def replace_disk(run: cluster.Run, report: summary.Report, release: str, jvm: tools.ToolJvm) -> None:
+def replace_disk(run: cluster.Run, report: summary.Report, jvm: tools.ToolJvm) -> None:
     """Raising the levels has made the quorum dynamic, and the files still name static voters."""
     first, *_, last = run.cluster.nodes
     last.stop()
@@ -96,7 +87,7 @@ def replace_disk(run: cluster.Run, report: summary.Report, release: str, jvm: to
     at = ["--bootstrap-server", first.bootstrap]
     ran = jvm.run("kafka-metadata-quorum", [*at, "describe", "--replication"])
     directories = {row[-1]: row[1] for row in map(str.split, ran.out.splitlines()) if row[:1] == [str(last.id)]}
-    report.check(f"{release}: a node with a new disk serves, without a vote", sorted(directories) == ["Follower", "Observer"], ran)
+    report.check("a node with a new disk serves, without a vote", sorted(directories) == ["Follower", "Observer"], ran)
     remove = [*at, "remove-controller", "--controller-id", str(last.id), f"--controller-directory-id={directories['Follower']}"]
     run.wait(lambda: jvm.run("kafka-metadata-quorum", remove).exit == 0, "the lost voter is not removed")
     add = [*at, "--command-config", str(last.properties), "add-controller"]
@@ -105,37 +96,33 @@ def replace_disk(run: cluster.Run, report: summary.Report, release: str, jvm: to
     run.goes_on()
 
 
-def main():
-    report = summary.Report("upgrade")
+def roll(report: summary.Report) -> None:
     seed = int(os.environ.get("OTTLA_SEED", "1"))
     print(f"seed {seed}", flush=True)
-    today = nodes.ottla_binary()
     full = os.environ.get("OTTLA_UPGRADE") == "full"
-    wanted = RELEASES if full else [RELEASES[0], RELEASES[-1]]
-    releases = [release for release in wanted if is_known(release)]
-    for release in wanted:
-        if release not in releases:
-            report.cannot_run(release, "This clone does not have the commit. Run `git fetch --unshallow`.")
-    for release in releases:
-        released = released_binary(release, optimised=full)
-        with tools.ToolJvm() as jvm, cluster.under_load("ottla", report, release, random.Random(seed), binary=released) as run:
-            run.goes_on()
-            moving = run.cluster.nodes if full else [run.any()]
-            move(run, report, release, moving, today, "of this build")
-            # A crash, too, leaves what the other opens.
-            crashed = run.draw.choice(moving)
-            crashed.process.send_signal(signal.SIGKILL)
-            crashed.process.wait()
-            crashed.binary = released
-            crashed.start()
-            run.is_in_sync()
-            move(run, report, release, [node for node in moving if node is not crashed], released, "of the release again")
-            move_for_good(run, report, release, jvm)
-            if release in WITH_FORMER_LEVELS:
-                replace_disk(run, report, release, jvm)
-            level = tools.FORMER_LEVEL if release in WITH_FORMER_LEVELS else tools.LATEST_LEVEL
-            oracles.formatted(jvm, report, "ottla", "ottla", "standalone", level, binary=released)
-        if release in WITHOUT_TRANSACTIONS:
-            mixed.with_release(report, release, released)
+    released = released_binary(BASELINE, optimised=full)
+    with tools.ToolJvm() as jvm, cluster.under_load("ottla", report, BASELINE, random.Random(seed), binary=released) as run:
+        run.goes_on()
+        moving = run.cluster.nodes if full else [run.any()]
+        move(run, report, moving, nodes.ottla_binary(), "of this build")
+        # A crash, too, leaves what the other opens.
+        crashed = run.draw.choice(moving)
+        crashed.process.send_signal(signal.SIGKILL)
+        crashed.process.wait()
+        crashed.binary = released
+        crashed.start()
+        run.is_in_sync()
+        move(run, report, [node for node in moving if node is not crashed], released, "of the release again")
+        move_for_good(run, report, jvm)
+        replace_disk(run, report, jvm)
+        oracles.formatted(jvm, report, "ottla", "ottla", "standalone", BASELINE_LEVEL, binary=released)
+
+
+def main():
+    report = summary.Report("upgrade")
+    if is_known(BASELINE):
+        roll(report)
+    else:
+        report.cannot_run(BASELINE, "This clone does not have the commit. Run `git fetch --unshallow`.")
     mixed.with_kafka(report)
     return report.close()
