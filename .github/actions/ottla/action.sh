@@ -105,9 +105,7 @@ build() (
 export_strict() {
   case $INPUT_STRICT in
     '') return ;;
-    # An older release would ignore the variable, and its tests would seem to have passed in strict mode.
-    true) "$FOLDER/$program" --strict --version &>/dev/null || fail "this release has no strict mode; use a newer one" ;;
-    false) ;;
+    true | false) ;;
     *) fail "strict is '$INPUT_STRICT'; expected true or false" ;;
   esac
   export OTTLA_STRICT=$INPUT_STRICT

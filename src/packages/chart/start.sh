@@ -10,8 +10,8 @@ readonly NODE_ID=${POD_NAME##*-}
 readonly HOST=$POD_NAME.$PODS_DOMAIN
 
 main() {
-    # Process 1 has to reap what `kubectl exec` leaves behind. The image of an earlier release has no init.
-    if [[ $$ == 1 && -x /usr/bin/tini ]]; then exec tini -- bash "$0"; fi
+    # Process 1 has to reap what `kubectl exec` leaves behind.
+    if (($$ == 1)); then exec tini -- bash "$0"; fi
     check_controllers
     if [[ -d $USERS ]]; then write_users; fi
     { cat /etc/ottla/chart/server.properties && own_properties; } >"$RUN/server.properties"
