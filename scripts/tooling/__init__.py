@@ -1,1 +1,1 @@
-"""Code shared by the release scripts. Tests may import it, but it must not import tests."""
+"""Code shared by the scripts. Tests may import it, but it must not import tests."""

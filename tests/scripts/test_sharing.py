@@ -1,11 +1,13 @@
-"""Checks that release scripts import no tests, and that suites use the shared polling and cluster helpers."""
+"""Checks that scripts import no tests, and that suites use the shared polling and cluster helpers."""
 
 import ast
+import re
 import unittest
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-RELEASE_SCRIPTS = ["release", "image", "packages", "notices", "gather-release", "push-release"]
+# A pattern also finds the Python code in shell scripts. Without a changed path, no other import can reach the tests.
+IMPORT_OF_TESTS = re.compile(r"\b(from|import)[ (]+compat(?![\w-])|(sys\.path|PYTHONPATH|runpy).*compat-tests")
 OLDER_HELPERS = {"nodes.Cluster", "nodes.Kafka", "nodes.Ottla", "nodes.node", "process.Process"}
 
 
@@ -14,12 +16,15 @@ def syntax(path, *kinds):
 
 
 class Sharing(unittest.TestCase):
-    def test_the_scripts_of_a_release_do_not_import_the_tests(self):
-        scripts = [ROOT / "scripts" / name for name in RELEASE_SCRIPTS]
-        for path in [*scripts, *(ROOT / "scripts" / "tooling").glob("*.py")]:
-            modules = [alias.name for node in syntax(path, ast.Import) for alias in node.names]
-            modules += [node.module or "" for node in syntax(path, ast.ImportFrom)]
-            self.assertNotIn("compat", [module.partition(".")[0] for module in modules], path)
+    def test_scripts_do_not_import_the_tests(self):
+        files = [path for path in (ROOT / "scripts").rglob("*") if path.is_file() and path.suffix in ("", ".py", ".sh")]
+        importers = [path for path in files if IMPORT_OF_TESTS.search(path.read_text())]
+        # This one sets the path only to start the tests as a program.
+        self.assertEqual(importers, [ROOT / "scripts" / "compat"])
+
+    def test_the_scripts_of_a_release_read_no_file_of_the_tests(self):
+        names = ["release", "image", "packages", "notices", "gather-release", "push-release"]
+        for path in [*(ROOT / "scripts" / name for name in names), *(ROOT / "scripts" / "tooling").glob("*.py")]:
             self.assertNotIn("compat-tests", path.read_text(), path)
 
     def test_suites_use_the_shared_wait_and_cluster(self):
