@@ -32,6 +32,10 @@ pub struct Node {
 impl Node {
     /// Starts a node with the small limits and `settings`.
     pub fn start(settings: &[&str]) -> Node {
+        Node::start_with_env(settings, &[])
+    }
+
+    pub fn start_with_env(settings: &[&str], env: &[(&str, &str)]) -> Node {
         let dir = tempfile::tempdir().unwrap();
         let ready = dir.path().join("ready");
         let mut all = vec![format!("log.dirs={}", dir.path().join("data").display())];
@@ -43,9 +47,6 @@ impl Node {
                     command.arg("--override").arg(setting);
                 }
                 command.arg("--ready-file").arg(&ready);
-                // The Linux release keeps free pages for a second, so its peak would depend on how many requests fit
-                // into one. The suite `memory-limit` tests it with those pages, under a real limit.
-                command.env("MIMALLOC_PURGE_DELAY", "0");
                 command
             }
             None => {
@@ -56,7 +57,7 @@ impl Node {
             }
         };
         let output = std::fs::File::create(dir.path().join("output")).unwrap();
-        command.stdin(Stdio::null()).stdout(output.try_clone().unwrap()).stderr(output);
+        command.envs(env.iter().copied()).stdin(Stdio::null()).stdout(output.try_clone().unwrap()).stderr(output);
         let process = command.spawn().expect("the node's binary");
         let mut node =
             Node { process, address: SocketAddr::from(([127, 0, 0, 1], 0)), peak_max_kib: PEAK_MAX_KIB, dir };

@@ -233,10 +233,21 @@ fn tags_in_any_number_order_and_repetition() {
     node.stop();
 }
 
-/// For every API: as many elements of each array as fit in a frame, each as small as can be.
+/// The Linux release keeps free pages for a second, so its peak here depends on how many requests fit into one. It
+/// must meet the usual bound without those pages, and a looser one with them, as users run it.
 #[test]
 fn millions_of_empty_elements_are_answered_or_closed_within_memory() {
-    let mut node = Node::start(&["auto.create.topics.enable=false"]);
+    let settings = ["auto.create.topics.enable=false"];
+    send_empty_elements(Node::start_with_env(&settings, &[("MIMALLOC_PURGE_DELAY", "0")]));
+    if std::env::var_os("OTTLA_BIN").is_some() {
+        let mut node = Node::start(&settings);
+        node.peak_max_kib = 64 * 1024;
+        send_empty_elements(node);
+    }
+}
+
+/// For every API: as many elements of each array as fit in a frame, each as small as can be.
+fn send_empty_elements(mut node: Node) {
     let mut attacker = Attacker::new(node.address);
     let (mut answered, mut closed) = (0, 0);
     for api in APIS.iter().filter(|api| api.is_served_on(Listener::Broker)) {
