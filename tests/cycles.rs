@@ -21,6 +21,11 @@ const FOLDERS: &[(&str, &str)] = &[
     ("broker", "http/ui"),
     ("broker", "seed"),
     ("broker", "server"),
+    ("cli", ""),
+    ("cli", "cluster"),
+    ("cli", "image"),
+    ("cli", "image/rpk"),
+    ("cli", "run"),
     ("cli", "scripts"),
     ("client", "admin"),
     ("client", "consumer"),
@@ -120,7 +125,7 @@ fn names_used(path: &Path, depth: usize, absolute_prefix: &str, groups: &[&str])
 fn uses_in(krate: &str, folder: &str) -> Uses {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../src/{krate}/src/{folder}"));
     let (root_file, absolute_prefix) = match folder {
-        "" => ("lib", "crate::".to_owned()),
+        "" => (if dir.join("lib.rs").exists() { "lib" } else { "main" }, "crate::".to_owned()),
         _ => ("mod", format!("crate::{}::", folder.replace('/', "::"))),
     };
     let mut names = Uses::new();
@@ -176,6 +181,7 @@ fn paths_are_read_in_all_their_forms() {
     assert!(controller["failure_detection"].contains("handle"), "through a re-export");
     assert!(controller["event_loop"].contains("inbox"));
     assert!(uses_in("controller", "")["topics"].contains("decision"), "in the root of a crate");
+    assert!(uses_in("cli", "")["run"].contains("cluster"), "in the root of a binary");
     let log = uses_in("storage", "log");
     assert!(log["load"].contains("log_recovery"), "within a group");
     assert!(log["load"].contains("startup_check"), "between groups");

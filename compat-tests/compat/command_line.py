@@ -80,10 +80,12 @@ def mistyped_commands(report: summary.Report) -> None:
 
 def files_named_like_commands(report: summary.Report) -> None:
     # The error about the invalid value shows that the node has read the file.
-    for name in ("docter", "start", "version", "completions", "topics", "kafka-topcis"):
+    for name in ("docter", "start", "topics", "kafka-topcis"):
         for options in ("", " --port 0"):
             done = shell(f"echo num.partitions=zero > {name}; ottla {name}{options}")
             report.check(f"ottla {name}{options} reads an existing file", "Invalid value zero" in done.stderr, done)
+    done = shell("echo num.partitions=zero > version; ottla version")
+    report.check("a file does not replace a command", done.returncode == 0 and done.stdout.startswith("ottla "), done)
 
 
 def completions(report: summary.Report) -> None:

@@ -45,7 +45,7 @@ fn a_truncated_copy_of_a_release_is_rejected() {
             std::fs::write(copy.join(file), text.split_once(first_lost).unwrap().0).unwrap();
             let seed = Some(copy.join("seed.yaml"));
             let options = Options { seed, ..options_with_registry(&dir.path().join("empty")) };
-            let error = validate_declared(&options.into(), 1).unwrap_err().to_string();
+            let error = validate_declared(&options, 1).unwrap_err().to_string();
             assert!(error.contains(file) && error.contains("truncated"), "{error}");
         }
     }

@@ -215,7 +215,7 @@ fn the_directory_of_a_copy_is_explained() {
     let file = dir.path().join("seed.yaml");
     let said = |path: &Path| {
         let options = Options { seed: Some(path.to_owned()), ..Options::default() };
-        boot::validate_declared(&options.into(), 1).unwrap_err().message
+        boot::validate_declared(&options, 1).unwrap_err().message
     };
     assert!([dir.path(), &file].iter().all(|path| said(path).contains("the copy is incomplete")));
     std::fs::write(&file, "").unwrap();

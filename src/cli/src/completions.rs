@@ -1,12 +1,10 @@
 //! `ottla completions SHELL` prints a script that completes commands, options and the names of the built-in tools.
 
-use crate::arguments::Arguments;
 use crate::scripts;
-use clap::{Args, Command, CommandFactory};
+use clap::{Args, Command};
 use clap_complete::Shell;
 use std::io::{self, Write};
 use std::process::ExitCode;
-use std::sync::LazyLock;
 
 const AFTER_HELP: &str = "\
 Add the line for your shell to its startup file:
@@ -23,8 +21,9 @@ pub struct CompletionsArguments {
     shell: Shell,
 }
 
-pub fn run(given: &CompletionsArguments) -> ExitCode {
-    match io::stdout().write_all(&script(given.shell)) {
+/// Prints the script for the tree of commands at `root`.
+pub fn run(given: &CompletionsArguments, root: Command) -> ExitCode {
+    match io::stdout().write_all(&script(given.shell, root)) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
             eprintln!("ottla: cannot write the completion script: {error}");
             ExitCode::FAILURE
@@ -34,11 +33,12 @@ pub fn run(given: &CompletionsArguments) -> ExitCode {
 }
 
 /// Generates the script in memory, because `clap_complete` panics if a write fails.
-fn script(shell: Shell) -> Vec<u8> {
-    static ROOT: LazyLock<Command> = LazyLock::new(Arguments::command);
+fn script(shell: Shell, root: Command) -> Vec<u8> {
+    // The copy borrows its names, which clap requires to be static.
+    let root = Box::leak(Box::new(root));
     let tools = scripts::names().map(|name| Command::new(name).about("Console tool").disable_help_flag(true));
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut visible_part(&ROOT).subcommands(tools), "ottla", &mut script);
+    clap_complete::generate(shell, &mut visible_part(root).subcommands(tools), "ottla", &mut script);
     script
 }
 
@@ -60,12 +60,13 @@ fn visible_part(command: &'static Command) -> Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::ValueEnum;
+    use crate::arguments::Arguments;
+    use clap::{CommandFactory, ValueEnum};
 
     #[test]
     fn every_script_has_commands_options_and_tools_but_nothing_hidden() {
         for shell in Shell::value_variants() {
-            let script = String::from_utf8(script(*shell)).unwrap();
+            let script = String::from_utf8(script(*shell, Arguments::command())).unwrap();
             for word in scripts::names().chain(["doctor", "resume", "stall-timeout", "stop-with-stdin"]) {
                 assert!(script.contains(word), "{shell} is missing {word}");
             }

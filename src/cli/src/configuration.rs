@@ -40,6 +40,12 @@ impl Configuration {
     }
 }
 
+/// Returns options that ignore `KAFKA_*` variables, as Kafka's scripts do. In Kafka's images, the entry point converts
+/// those variables to a file by its own rules.
+pub fn script_options() -> Options {
+    Options { environment: environment::variables(), ignores_variables: true, ..Options::default() }
+}
+
 pub fn print_verdict(options: &Options) -> ExitCode {
     let (mut verdict, warnings) = logging::warnings_of(|| ottla_broker::boot::check(options));
     warnings.iter().for_each(|warning| verdict.add_warning(warning));

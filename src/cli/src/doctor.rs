@@ -1,8 +1,7 @@
 //! The options of `ottla doctor`. The command is in [`ottla_tools::doctor`].
 
-use crate::arguments::USAGE_ERROR;
 use crate::environment::BOOTSTRAP_SERVERS_VARIABLE;
-use crate::help;
+use crate::help::{self, USAGE_ERROR};
 use clap::{Args, ValueEnum, value_parser};
 use ottla_base::config::secrets::shown_address;
 use ottla_tools::doctor::{self, AdminUrl, Failure, Format, Options};

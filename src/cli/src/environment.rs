@@ -1,5 +1,6 @@
 //! The environment variables that several commands read.
 
+use ottla_base::config::layers::parse_switch;
 pub use ottla_os::environment::variables;
 use std::path::PathBuf;
 
@@ -12,4 +13,14 @@ pub const BOOTSTRAP_SERVERS_VARIABLE: &str = "KAFKA_BOOTSTRAP_SERVERS";
 /// Returns the path in an environment variable, unless it is empty.
 pub fn path_in(variable: &str) -> Option<PathBuf> {
     std::env::var_os(variable).filter(|path| !path.is_empty()).map(PathBuf::from)
+}
+
+/// Returns the trimmed value of an environment variable, unless it is empty.
+pub fn variable(name: &str) -> Option<String> {
+    std::env::var_os(name).map(|value| value.to_string_lossy().trim().to_owned()).filter(|value| !value.is_empty())
+}
+
+/// Reads a boolean environment variable. The error is a message for the user.
+pub fn is_on(name: &str) -> Result<bool, String> {
+    parse_switch(name, &variable(name).unwrap_or_default()).map_err(|error| error.0)
 }

@@ -3,19 +3,16 @@
 //! The texts are the doc comments of the commands and options. `-h` shows only their first paragraph, which has about
 //! 40 columns beside an option. Kafka's tools and the commands of `kafka-storage` print Kafka's help instead.
 
-use crate::arguments::Arguments;
-use crate::{scripts, storage_tool};
-use clap::{Arg, Command, CommandFactory};
-use std::process::ExitCode;
+use clap::{Arg, Command};
+
+/// The exit code for a wrong command line.
+pub const USAGE_ERROR: u8 = 2;
 
 // The headings that several commands share.
+pub use ottla_broker::boot::headings::{DATA, HTTP, LIFECYCLE, TESTING};
 pub const CONFIGURATION: &str = "Configuration";
 pub const CONNECTION: &str = "Connection";
-pub const DATA: &str = "Data";
 pub const FAILURES: &str = "Failures";
-pub const HTTP: &str = "HTTP services";
-pub const LIFECYCLE: &str = "Startup and shutdown";
-pub const TESTING: &str = "Testing";
 
 const COLUMNS_MAX: usize = 100;
 
@@ -108,8 +105,8 @@ impl Layout {
 }
 
 /// Returns the tree of commands with its help in this layout.
-pub fn command(layout: Layout) -> Command {
-    let root = Arguments::command().max_term_width(COLUMNS_MAX);
+pub fn lay_out(root: Command, layout: Layout) -> Command {
+    let root = root.max_term_width(COLUMNS_MAX);
     let (root, groups) = match layout {
         Layout::Short => (
             shorten(root, "ottla").after_help("Use `ottla --help` for all commands and options, and examples."),
@@ -122,18 +119,6 @@ pub fn command(layout: Layout) -> Command {
     root.mut_subcommands(|command| command.hide(true))
         .before_help(list)
         .help_template("{about-with-newline}\n{usage-heading} {usage}\n\n{before-help}{all-args}{after-help}")
-}
-
-/// Handles `ottla help TOOL`. Clap cannot, because the tools parse their own arguments.
-pub fn run_if_about_tool(words: &[String]) -> Option<ExitCode> {
-    let tool = match words {
-        [first, tool] if first == "help" => tool,
-        _ => return None,
-    };
-    if Arguments::command().find_subcommand(tool).is_some_and(Command::is_disable_help_flag_set) {
-        return Some(storage_tool::run(tool, &["--help".to_owned()]));
-    }
-    scripts::run(&["ottla", tool, "--help"].map(str::to_owned))
 }
 
 /// Lists only the common options, without headings. `path` is how the user calls the command.
@@ -178,6 +163,12 @@ fn list_commands(root: &Command, groups: &[Group]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::arguments::Arguments;
+    use clap::CommandFactory;
+
+    fn command(layout: Layout) -> Command {
+        lay_out(Arguments::command(), layout)
+    }
 
     /// Returns every visible command whose help is ours, with the words that call it.
     fn all_commands() -> Vec<(String, Command)> {

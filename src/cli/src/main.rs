@@ -13,14 +13,14 @@ mod cluster;
 mod completions;
 mod configuration;
 mod copy;
-mod declared;
 mod doctor;
 mod environment;
-mod for_tests;
 mod help;
 mod image;
 mod janitor;
 mod logging;
+mod node_flags;
+mod parsing;
 mod recover_quorum;
 mod run;
 mod schema_registry;
@@ -30,7 +30,8 @@ mod storage_tool;
 mod strimzi;
 mod unknown_command;
 
-use arguments::Command;
+use arguments::{Arguments, Command};
+use clap::CommandFactory;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
@@ -47,10 +48,10 @@ fn main() -> ExitCode {
     if words.first().is_some_and(|word| word == "rpk") && image::is_active() {
         return image::rpk::run(&words[1..]);
     }
-    if let Some(code) = help::run_if_about_tool(&words) {
+    if let Some(code) = parsing::run_if_about_tool(&words) {
         return code;
     }
-    let arguments = match arguments::parse(&words) {
+    let arguments = match parsing::parse(&words) {
         Ok(arguments) => arguments,
         Err(code) => return code,
     };
@@ -73,7 +74,7 @@ fn main() -> ExitCode {
         Some(Command::RecoverQuorum(given)) => recover_quorum::run(given),
         Some(Command::Config(given)) => configuration::print_config(&given.options()),
         Some(Command::Check(given)) => configuration::print_verdict(&given.options()),
-        Some(Command::Completions(given)) => completions::run(&given),
+        Some(Command::Completions(given)) => completions::run(&given, Arguments::command()),
         None => serve::run_with_arguments(arguments.node),
     }
 }

@@ -32,10 +32,10 @@ const NO_BROKER: i32 = 125;
 
 pub fn run(mut arguments: RunArguments) -> ExitCode {
     if arguments.repeat.is_some() {
-        arguments.for_tests.chaos.enable();
+        arguments.node.flags.chaos.enable();
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let code = runtime.and_then(|runtime| runtime.block_on(execute(&arguments))).unwrap_or_else(|error| {
+    let code = runtime.and_then(|runtime| runtime.block_on(execute(&mut arguments))).unwrap_or_else(|error| {
         eprintln!("ottla: {error}");
         NO_BROKER
     });
@@ -44,12 +44,13 @@ pub fn run(mut arguments: RunArguments) -> ExitCode {
 }
 
 /// Runs the command once, or once for each seed of `--repeat`.
-async fn execute(arguments: &RunArguments) -> io::Result<i32> {
+async fn execute(arguments: &mut RunArguments) -> io::Result<i32> {
     let mut signals = Signals::listen()?;
-    let chosen = arguments.for_tests.chosen().map_err(io::Error::other)?;
-    chaos::check_nodes(chosen.chaos, arguments.nodes).map_err(io::Error::other)?;
-    let Some(first) = chosen.chaos else { return with_broker(arguments, None, &mut signals).await };
-    let mut seeds = Seeds::new(first, chosen.strict, arguments.repeat, arguments.command.len());
+    arguments.node.flags.resolve().map_err(io::Error::other)?;
+    let options = arguments.node.options();
+    chaos::check_nodes(options.chaos, arguments.nodes).map_err(io::Error::other)?;
+    let Some(first) = options.chaos else { return with_broker(arguments, None, &mut signals).await };
+    let mut seeds = Seeds::new(first, options.strict, arguments.repeat, arguments.command.len());
     while !seeds.have_all_passed() {
         let code = with_broker(arguments, Some(&mut seeds), &mut signals).await;
         let interruption = signals.interruption();

@@ -1,4 +1,4 @@
-//! The options of the schema registry, and `ottla schema-registry`.
+//! `ottla schema-registry` serves the brokers' schema registry at another address.
 
 use crate::help;
 use clap::Args;
@@ -7,28 +7,13 @@ use ottla_base::config::properties;
 use ottla_base::strict::{self, Strictness};
 use ottla_broker::boot::{Signals, write_ready_file};
 use ottla_broker::http;
-use ottla_broker::http::schema_registry::{VARIABLE, front};
+use ottla_broker::http::schema_registry::front;
 use ottla_broker::telemetry::lines::LINES;
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 pub const FILE_VARIABLE: &str = "OTTLA_SCHEMA_REGISTRY_FILE";
-
-#[derive(Clone, Debug, Default, Args)]
-pub struct WithRegistry {
-    /// Serve a schema registry.
-    ///
-    /// It has Confluent's API. The default host is loopback. Variable: OTTLA_SCHEMA_REGISTRY.
-    #[arg(long, value_name = "[HOST:]PORT", help_heading = help::HTTP)]
-    schema_registry: Option<String>,
-}
-
-impl WithRegistry {
-    pub fn address(&self) -> Option<String> {
-        self.schema_registry.clone().or_else(|| std::env::var(VARIABLE).ok().filter(|address| !address.is_empty()))
-    }
-}
 
 #[derive(Debug, Args)]
 pub struct FrontArguments {

@@ -29,7 +29,7 @@ that are formatted already, or else CLUSTER_ID, or else a new one.
 /// Runs `kafka-storage …`, which reads its configuration only from the file.
 pub fn run_as_script(arguments: &[String]) -> ExitCode {
     match argparse::parse_with_files(&STORAGE, arguments) {
-        Ok(given) => execute_and_print(&given, crate::scripts::options()),
+        Ok(given) => execute_and_print(&given, crate::configuration::script_options()),
         Err(stop) => exit_code(Err(stop.report())),
     }
 }

@@ -82,7 +82,7 @@ impl fmt::Display for UnknownCommand {
 }
 
 /// Unlike `Path::is_file`, this accepts a named pipe, from which a node can read its properties.
-pub fn is_file(path: &str) -> bool {
+fn is_file(path: &str) -> bool {
     std::fs::metadata(path).is_ok_and(|metadata| !metadata.is_dir())
 }
 

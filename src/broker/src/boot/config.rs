@@ -5,7 +5,7 @@ mod jvm;
 pub(super) use self::jvm::log4j_file_beside;
 use super::default_dir::{DefaultDir, Kind};
 use super::error::{StartError, failed};
-use super::options::{CommandOptions, Options};
+use super::options::Options;
 use crate::limits::connection_limits::ConnectionLimits;
 use crate::limits::waits::{WAIT_MS_MIN_VARIABLE, Waits};
 use crate::node::config::NodeConfig;
@@ -24,16 +24,16 @@ use std::path::Path;
 use tracing::{info, warn};
 
 /// Loads the node's configuration. Rejects unsupported settings, and logs the warnings.
-pub(super) fn load_config(command: &CommandOptions, ephemeral_dir: Option<&Path>) -> Result<NodeConfig, StartError> {
-    let broker = read_config(command, ephemeral_dir)?;
+pub(super) fn load_config(options: &Options, ephemeral_dir: Option<&Path>) -> Result<NodeConfig, StartError> {
+    let broker = read_config(options, ephemeral_dir)?;
     broker.check_supported().map_err(failed)?;
-    for notice in notices(&broker, &command.options) {
+    for notice in notices(&broker, options) {
         match notice {
             Notice::Warning(text) => warn!(target: "kafka.server.KafkaConfig", "{text}"),
             Notice::Remark(text) => info!(target: "kafka.server.KafkaConfig", "{text}"),
         }
     }
-    Ok(NodeConfig { waits: waits(&command.options)?, ..NodeConfig::new(broker) })
+    Ok(NodeConfig { waits: waits(options)?, ..NodeConfig::new(broker) })
 }
 
 /// The warnings and remarks about the settings, and about the options for a JVM.
@@ -43,9 +43,9 @@ pub(super) fn notices(config: &BrokerConfig, options: &Options) -> Vec<Notice> {
     notices
 }
 
-fn strictness(CommandOptions { options, strict }: &CommandOptions) -> Result<Strictness, StartError> {
+fn strictness(options: &Options) -> Result<Strictness, StartError> {
     let value = options.variable(strict::VARIABLE).unwrap_or_default();
-    Ok(match *strict || parse_switch(strict::VARIABLE, value).map_err(failed)? {
+    Ok(match options.strict || parse_switch(strict::VARIABLE, value).map_err(failed)? {
         true => Strictness::strict(options.as_version.map(|release| release.name)),
         false => Strictness::default(),
     })
@@ -65,7 +65,7 @@ fn waits(options: &Options) -> Result<Waits, StartError> {
 
 /// Returns every value that a node with these options would use, and the warnings that it would log.
 pub fn explain_config(options: &Options) -> Result<(Vec<Explained>, Vec<String>), StartError> {
-    let mut config = read_config(&options.clone().into(), None)?;
+    let mut config = read_config(options, None)?;
     super::memory_limit::detect(&mut config, options)?;
     let refused =
         config.check_supported().err().map(|error| format!("a node with this configuration cannot start: {error}"));
@@ -77,23 +77,18 @@ pub fn explain_config(options: &Options) -> Result<(Vec<Explained>, Vec<String>)
 
 /// Returns the configuration for these options, even if a node could not start with it.
 pub fn configuration(options: &Options) -> Result<BrokerConfig, StartError> {
-    command_configuration(&options.clone().into())
-}
-
-pub(super) fn command_configuration(command: &CommandOptions) -> Result<BrokerConfig, StartError> {
     // Kafka's `kafka-storage` reports only the first error, and scripts compare its output.
-    if command.options.ignores_variables {
-        return BrokerConfig::new(read_settings(command, None)?).map_err(failed);
+    if options.ignores_variables {
+        return BrokerConfig::new(read_settings(options, None)?).map_err(failed);
     }
-    read_config(command, None)
+    read_config(options, None)
 }
 
-fn read_config(command: &CommandOptions, ephemeral_dir: Option<&Path>) -> Result<BrokerConfig, StartError> {
-    BrokerConfig::with_all_problems(read_settings(command, ephemeral_dir)?).map_err(failed)
+fn read_config(options: &Options, ephemeral_dir: Option<&Path>) -> Result<BrokerConfig, StartError> {
+    BrokerConfig::with_all_problems(read_settings(options, ephemeral_dir)?).map_err(failed)
 }
 
-fn read_settings(command: &CommandOptions, ephemeral_dir: Option<&Path>) -> Result<Settings, StartError> {
-    let options = &command.options;
+fn read_settings(options: &Options, ephemeral_dir: Option<&Path>) -> Result<Settings, StartError> {
     let content = match &options.properties {
         Some(path) => Some(std::fs::read(path).map_err(|e| failed(format!("{} cannot be read: {e}", path.display())))?),
         None => None,
@@ -115,7 +110,7 @@ fn read_settings(command: &CommandOptions, ephemeral_dir: Option<&Path>) -> Resu
         default_log_dir: default_dir.iter().flatten().map(|dir| dir.path().display().to_string()).collect(),
     })
     .map_err(failed)?
-    .with_strictness(strictness(command)?);
+    .with_strictness(strictness(options)?);
     if let Some(Err(error)) = default_dir.filter(|_| uses_default_dir(&settings)) {
         return Err(failed(error));
     }
@@ -179,8 +174,8 @@ mod tests {
     #[test]
     fn the_strict_option_takes_precedence_over_the_variable() {
         let is_strict = |strict, value: &str| {
-            let options = Options { environment: vec![(strict::VARIABLE.into(), value.into())], ..Options::default() };
-            strictness(&CommandOptions { options, strict }).ok().map(Strictness::is_strict)
+            let environment = vec![(strict::VARIABLE.into(), value.into())];
+            strictness(&Options { environment, strict, ..Options::default() }).ok().map(Strictness::is_strict)
         };
         let values = ["", "0", "1", "invalid"];
         assert_eq!(values.map(|value| is_strict(true, value)), [Some(true); 4]);
@@ -191,9 +186,8 @@ mod tests {
     fn a_variable_raises_the_waits_and_never_lowers_them() {
         let with = |value: &str| {
             let environment = vec![(WAIT_MS_MIN_VARIABLE.to_owned(), value.to_owned())];
-            let waits = load_config(&Options { environment, ..Options::default() }.into(), None)
-                .map_err(|it| it.message)?
-                .waits;
+            let waits =
+                load_config(&Options { environment, ..Options::default() }, None).map_err(|it| it.message)?.waits;
             Ok::<_, String>([waits.markers_min, waits.topic_creation, waits.metadata_apply].map(|it| it.as_millis()))
         };
         assert_eq!(with(""), Ok([0, 2_000, 5_000]));
@@ -226,7 +220,7 @@ mod tests {
                 format!("controller.quorum.bootstrap.servers={servers}"),
             ];
             overrides.extend((!more.is_empty()).then(|| more.replace("=CONTROLLER", "=PLAINTEXT://h:9092,CONTROLLER")));
-            let config = load_config(&Options { overrides, ..Options::default() }.into(), None).unwrap();
+            let config = load_config(&Options { overrides, ..Options::default() }, None).unwrap();
             assert_eq!(is_quorum_of_one(&config), alone, "{controller} {servers} {more}");
         }
     }
@@ -234,7 +228,7 @@ mod tests {
     #[test]
     fn the_system_sizes_the_buffers_of_sockets_unless_they_are_set() {
         let sizes = |overrides| {
-            let config = load_config(&Options { overrides, ..Options::default() }.into(), None).unwrap();
+            let config = load_config(&Options { overrides, ..Options::default() }, None).unwrap();
             (config.send_buffer_bytes, config.receive_buffer_bytes)
         };
         assert_eq!(sizes(vec![]), (None, None));
@@ -257,7 +251,7 @@ mod tests {
         ];
         let options =
             Options { overrides: overrides.iter().map(|text| (*text).to_owned()).collect(), ..Options::default() };
-        let config = load_config(&options.into(), None).unwrap();
+        let config = load_config(&options, None).unwrap();
         assert_eq!((config.send_buffer_bytes, config.receive_buffer_bytes), (Some(1000), None));
         assert_eq!(config.listen_backlog, 7);
         let groups = crate::coordinator::groups::group_config(&config);

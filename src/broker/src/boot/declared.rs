@@ -1,8 +1,8 @@
 //! Reads the topics, schemas and records to create at startup, from `--topic`, `--seed` and their variables.
 
-use super::config::{command_configuration, is_sole_controller};
+use super::config::{configuration, is_sole_controller};
 use super::error::{StartError, failed};
-use super::options::{CommandOptions, Options};
+use super::options::Options;
 use crate::http::schema_registry::LEVEL_VARIABLE;
 use crate::node::config::NodeConfig;
 use crate::node::declared::Seed;
@@ -32,9 +32,9 @@ pub(super) fn load(options: &mut Options, config: &NodeConfig) -> Result<Seed, S
 /// Validates the declarations before a development cluster is prepared. Its nodes report configuration errors.
 ///
 /// Returns the warnings, because the nodes write theirs only to log files.
-pub fn validate_declared(command: &CommandOptions, brokers: i16) -> Result<Vec<String>, StartError> {
-    command_configuration(command)
-        .map_or(Ok(Vec::new()), |config| read(&command.options, &config, Some(brokers)).map(|(_, warnings)| warnings))
+pub fn validate_declared(options: &Options, brokers: i16) -> Result<Vec<String>, StartError> {
+    configuration(options)
+        .map_or(Ok(Vec::new()), |config| read(options, &config, Some(brokers)).map(|(_, warnings)| warnings))
 }
 
 /// Returns whether this is expected to be the only broker. Other brokers can join even a sole controller, so the

@@ -8,6 +8,7 @@
 //! `watchdog` (stall detection), `running` (the shutdown sequence). [`check`] reports startup problems in advance.
 //! `strimzi` prepares startup in a pod of Strimzi's operator. `memory_limit` finds the memory limit, and `memory`
 //! returns free memory when `memory_policy` says so. `overridden` warns about options that dynamic settings override.
+//! [`headings`] groups the options in the help.
 
 mod assignments;
 mod binding;
@@ -20,6 +21,7 @@ mod directory_checks;
 pub mod ephemeral;
 mod error;
 mod formatting;
+pub mod headings;
 pub mod housekeeping;
 mod lifecycle;
 mod log_reports;
@@ -47,7 +49,7 @@ pub use check::{Verdict, check};
 pub use config::{configuration, explain_config};
 pub use declared::validate_declared;
 pub use error::StartError;
-pub use options::{CommandOptions, Options};
+pub use options::Options;
 pub use ready_file::write_ready_file;
 pub use running::RunningNode;
 pub use signals::Signals;

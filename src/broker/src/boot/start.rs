@@ -26,7 +26,7 @@ use super::housekeeping;
 use super::lifecycle;
 use super::memory::{self, ReleaseRounds};
 use super::memory_limit;
-use super::options::{CommandOptions, Options};
+use super::options::Options;
 use super::overridden;
 use super::ready_file;
 use super::registration::{self, Registration};
@@ -71,22 +71,22 @@ use tracing::{info, warn};
 /// Runs a node until SIGTERM, SIGINT or SIGHUP. A second signal ends the wait for other brokers to take over; the node
 /// still stops cleanly. A signal during the start ends the process at once, an ephemeral node within a second.
 pub fn run_until_signal(options: Options) -> Result<(), StartError> {
-    run_command(options.into(), None, &|| ())
+    run_command(options, None, &|| ())
 }
 
 /// As [`run_until_signal`], with the files of Strimzi's operator if there is a `pod`. Calls `on_ready` in the context
 /// of the control runtime once the node serves.
-pub fn run_command(mut command: CommandOptions, pod: Option<&Pod>, on_ready: &dyn Fn()) -> Result<(), StartError> {
+pub fn run_command(mut options: Options, pod: Option<&Pod>, on_ready: &dyn Fn()) -> Result<(), StartError> {
     if let Some(pod) = pod {
-        command.options = pod.options(command.options)?;
+        options = pod.options(options)?;
     }
-    let storage = disk(&command.options);
-    let control = control_runtime(&command.options, Process::Own(Arc::default()))?;
+    let storage = disk(&options);
+    let control = control_runtime(&options, Process::Own(Arc::default()))?;
     let signals = control.runtime.block_on(async { Signals::new() }).map_err(failed)?;
     let (serves, served) = oneshot::channel();
-    let ephemeral = ephemeral_dir(&command.options);
+    let ephemeral = ephemeral_dir(&options);
     let starting = control.runtime.spawn(boxed(signals.exit_on_signal_until(served, ephemeral.clone())));
-    let running = boot(command, pod, ephemeral, storage, control)?;
+    let running = boot(options, pod, ephemeral, storage, control)?;
     // Signals must stop the node cleanly from the moment it is announced.
     let _ = serves.send(());
     let Some(control) = &running.control else { return running.stop() };
@@ -127,7 +127,7 @@ pub fn start_in_pod(options: Options, pod: &Pod, storage: Arc<dyn Storage>) -> R
 fn start_announced(options: Options, pod: Option<&Pod>, storage: Arc<dyn Storage>) -> Result<RunningNode, StartError> {
     let ephemeral = ephemeral_dir(&options);
     let control = control_runtime(&options, Process::Shared)?;
-    let running = boot(options.into(), pod, ephemeral, storage, control)?;
+    let running = boot(options, pod, ephemeral, storage, control)?;
     match running.announce() {
         Ok(()) => Ok(running),
         Err(error) => running.stop().and(Err(error)),
@@ -136,25 +136,24 @@ fn start_announced(options: Options, pod: Option<&Pod>, storage: Arc<dyn Storage
 
 /// Starts a node, and does not announce it yet.
 fn boot(
-    command: CommandOptions,
+    options: Options,
     pod: Option<&Pod>,
     ephemeral_dir: Option<PathBuf>,
     storage: Arc<dyn Storage>,
     control: Control,
 ) -> Result<RunningNode, StartError> {
-    let options = &command.options;
     for path in options.ready_file.iter().chain(&options.admin_file).chain(&options.schema_registry_file) {
         ready_file::remove_stale(path)?;
     }
-    let mut config = load_config(&command, ephemeral_dir.as_deref())?;
+    let mut config = load_config(&options, ephemeral_dir.as_deref())?;
     if let Process::Own(_) = control.process {
-        memory_limit::detect(&mut config.broker, options)?;
+        memory_limit::detect(&mut config.broker, &options)?;
         memory_limit::apply_to_process(&config);
     }
     let is_held = |dir: &PathBuf| matches!(DirLock::acquire(dir), Err(LockError::Held { .. }));
     // A locked directory belongs to a running node with the same ephemeral id, and must not be removed.
     let own_dir = ephemeral_dir.clone().filter(|dir| !is_held(dir));
-    let result = start_with(command.options, pod, config, ephemeral_dir, storage, control, Rng::from_entropy());
+    let result = start_with(options, pod, config, ephemeral_dir, storage, control, Rng::from_entropy());
     if let (Err(_), Some(dir)) = (&result, &own_dir) {
         // An ephemeral node leaves nothing behind, even if it did not start.
         ephemeral::remove(dir);
@@ -362,7 +361,7 @@ fn bind_admin(options: &Options, pod: Option<&Pod>) -> Result<Option<http::Bound
         return http::bind(&pod.metrics_listener, "the admin listener", "--metrics-listener").map(Some).map_err(failed);
     }
     let address = options.admin_listener.as_deref().or(options.variable(admin::VARIABLE));
-    let is_needed = options.test_controls || options.ui || options.diagnoses || options.admin_file.is_some();
+    let is_needed = options.needs_admin_listener();
     let address = address.or(is_needed.then_some(if options.port == Some(0) { "0" } else { admin::DEFAULT_PORT }));
     address.map(admin::bind).transpose().map_err(failed)
 }

@@ -4,7 +4,7 @@
 use super::ports::{Reservation, free_ports};
 use super::{ClusterArguments, NODES_MAX, say};
 use crate::chaos::REPORT_PATH;
-use crate::for_tests::Chosen;
+use crate::environment::path_in;
 use ottla_broker::boot::write_ready_file;
 use ottla_broker::seed;
 use std::io;
@@ -81,25 +81,27 @@ impl Row {
 
 #[derive(Debug)]
 pub struct HttpPorts {
-    chosen: Chosen,
+    /// Whether each node gets the admin addresses of the others.
+    has_peers: bool,
     admin: Row,
     registry: Row,
 }
 
 impl HttpPorts {
-    pub fn choose(arguments: &ClusterArguments, chosen: Chosen) -> io::Result<HttpPorts> {
-        let is_needed = chosen.needs_admin_listener() || arguments.admin_file.is_some();
+    pub fn choose(arguments: &ClusterArguments) -> io::Result<HttpPorts> {
+        let options = arguments.node.options();
+        let is_needed = options.needs_admin_listener() || arguments.admin_file.is_some();
         let admin = arguments.admin_listener.clone().or_else(|| FirstPort::parse("0").ok().filter(|_| is_needed));
         let parse = |text: String| {
             FirstPort::parse(&text).map_err(|why| io::Error::other(format!("--schema-registry is {text:?}: {why}")))
         };
         let of_seed = || {
-            let is_enabled = seed::enables_registry(&arguments.declared.seed_file()?);
+            let is_enabled = seed::enables_registry(&options.seed.clone().or_else(|| path_in(seed::VARIABLE))?);
             is_enabled.then(|| seed::registry_port(arguments.port.is_none() || arguments.ephemeral_id.is_some()))
         };
-        let registry = arguments.registry.address().or_else(of_seed).map(parse).transpose()?;
+        let registry = options.schema_registry.clone().or_else(of_seed).map(parse).transpose()?;
         Ok(HttpPorts {
-            chosen,
+            has_peers: options.test_controls,
             admin: Row::from(admin, arguments.nodes)?,
             registry: Row::from(registry, arguments.nodes)?,
         })
@@ -112,23 +114,24 @@ impl HttpPorts {
     /// Returns the command-line options for node `id`.
     pub fn arguments(&self, id: u16) -> Vec<String> {
         let own = [self.admin.argument("--admin-listener", id), self.registry.argument("--schema-registry", id)];
-        let peers = (1..).zip(self.admin.addresses()).filter(|_| self.chosen.test_controls);
+        let peers = (1..).zip(self.admin.addresses()).filter(|_| self.has_peers);
         own.into_iter().flatten().chain(peers.map(|(id, address)| format!("--admin-peer={id}@{address}"))).collect()
     }
 
     /// Prints the URLs and writes them to their files. Call it once all nodes are ready.
     pub fn announce(&self, arguments: &ClusterArguments) -> io::Result<()> {
+        let options = arguments.node.options();
         let all = self.admin.urls(", ");
-        if self.chosen.test_controls {
+        if options.test_controls {
             say(&format!("the test controls are enabled at /control/ on {all}; never use them in production"));
         }
-        if let Some((chaos, address)) = self.chosen.chaos.zip(self.admin.addresses().next()) {
+        if let Some((chaos, address)) = options.chaos.zip(self.admin.addresses().next()) {
             say(&format!("chaos is on with seed {}; the report is at http://{address}{REPORT_PATH}", chaos.seed));
         }
-        if self.chosen.ui {
+        if options.ui {
             say(&format!("the web UI is at {all}"));
         }
-        if self.chosen.ui_write {
+        if options.ui_write {
             say("the web UI can change and delete data, with its user's permissions");
         }
         if !self.registry.ports.is_empty() {

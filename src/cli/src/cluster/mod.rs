@@ -11,11 +11,9 @@ mod ports;
 mod prepare;
 mod saved;
 
-use crate::declared::Declared;
 use crate::environment::{ADMIN_FILE_VARIABLE, ADMIN_LISTENER_VARIABLE, path_in};
-use crate::for_tests::ForTests;
-use crate::help;
-use crate::schema_registry::{self, WithRegistry};
+use crate::node_flags::Forwarded;
+use crate::{help, schema_registry};
 use clap::{Args, Subcommand};
 use control::{SOCKET, Stopper};
 use http_ports::{FirstPort, HttpPorts};
@@ -103,13 +101,7 @@ pub struct ClusterArguments {
     admin_file: Option<PathBuf>,
 
     #[command(flatten)]
-    declared: Declared,
-
-    #[command(flatten)]
-    for_tests: ForTests,
-
-    #[command(flatten)]
-    registry: WithRegistry,
+    node: Forwarded,
 
     /// Write the schema registries' URLs to this file.
     ///
@@ -231,14 +223,14 @@ async fn execute(mut arguments: ClusterArguments) -> io::Result<()> {
     crate::serve::stop_with_stdin(arguments.stop_with_stdin)?;
     arguments.admin_file = arguments.admin_file.or_else(|| path_in(ADMIN_FILE_VARIABLE));
     arguments.schema_registry_file = arguments.schema_registry_file.or_else(|| path_in(schema_registry::FILE_VARIABLE));
-    prepare::check_declared(&arguments)?.iter().for_each(|warning| say(warning));
     // A random seed is picked once, so that all nodes have the same one, also after a restart.
-    let chosen = arguments.for_tests.chosen().map_err(io::Error::other)?;
-    crate::chaos::check_nodes(chosen.chaos, arguments.nodes).map_err(io::Error::other)?;
-    let http_ports = HttpPorts::choose(&arguments, chosen)?;
+    arguments.node.flags.resolve().map_err(io::Error::other)?;
+    prepare::check_declared(&arguments)?.iter().for_each(|warning| say(warning));
+    crate::chaos::check_nodes(arguments.node.options().chaos, arguments.nodes).map_err(io::Error::other)?;
+    let http_ports = HttpPorts::choose(&arguments)?;
     let signals = Signals::new()?;
     let dir = claim_dir(&arguments)?;
-    let served = serve(&arguments, &dir, chosen.chaos, http_ports, signals).await;
+    let served = serve(&arguments, &dir, http_ports, signals).await;
     let is_in_use = served.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::ResourceBusy);
     if arguments.ephemeral && !is_in_use {
         ephemeral::remove(&dir);
@@ -259,7 +251,6 @@ fn say(line: &str) {
 async fn serve(
     arguments: &ClusterArguments,
     dir: &Path,
-    chaos: Option<ottla_chaos::Settings>,
     mut http_ports: HttpPorts,
     mut signals: Signals,
 ) -> io::Result<Option<Stopper>> {
@@ -287,7 +278,7 @@ async fn serve(
         );
     }
     let mut reserved = http_ports.take_reservations();
-    let nodes = prepare::prepare(arguments, dir, chaos, &http_ports, &mut reserved)?;
+    let nodes = prepare::prepare(arguments, dir, &http_ports, &mut reserved)?;
     let nodes: Arc<[Mutex<Node>]> = nodes.into_iter().map(Mutex::new).collect();
     reserved.retain(|it| it.is_shared);
     let (started, has_started) = watch::channel(false);

@@ -7,24 +7,15 @@ use super::ports::{Reservation, consecutive_ports, free_ports};
 use super::saved::{Conflict, Saved};
 use crate::storage_tool::{format_quietly, new_id};
 use ottla_base::config::properties::escape;
-use ottla_broker::boot::{self, CommandOptions, Options};
-use ottla_chaos::Settings;
+use ottla_broker::boot::{self, Options};
 use std::io;
 use std::path::Path;
 
 /// Validates `--topic` and the seed file before any directory is created. Returns the warnings.
 pub fn check_declared(arguments: &ClusterArguments) -> io::Result<Vec<String>> {
-    // With --strict, the release decides which topic settings and timestamps are valid.
-    let for_tests = arguments.for_tests.chosen().map_err(io::Error::other)?;
-    let options = Options {
-        as_version: for_tests.as_version,
-        schema_registry: arguments.registry.address(),
-        topics: arguments.declared.topics.clone(),
-        seed: arguments.declared.seed.clone(),
-        // No node uses the default directory, so it need not be usable.
-        ..shared_options(arguments, &["log.dirs=data".to_owned()])
-    };
-    let options = CommandOptions { options, strict: for_tests.strict };
+    // No node uses the default directory, so it need not be usable.
+    let Options { overrides, environment, .. } = shared_options(arguments, &["log.dirs=data".to_owned()]);
+    let options = Options { overrides, environment, ..arguments.node.options().clone() };
     boot::validate_declared(&options, arguments.nodes.cast_signed()).map_err(io::Error::other)
 }
 
@@ -42,7 +33,6 @@ fn shared_options(arguments: &ClusterArguments, first_overrides: &[String]) -> O
 pub fn prepare(
     arguments: &ClusterArguments,
     cluster_dir: &Path,
-    chaos: Option<Settings>,
     http_ports: &HttpPorts,
     reserved: &mut Vec<Reservation>,
 ) -> io::Result<Vec<Node>> {
@@ -66,8 +56,7 @@ pub fn prepare(
             [
                 moves.iter().filter(|(moved, _)| *moved == id).map(|(_, port)| format!("--port={port}")).collect(),
                 http_ports.arguments(id),
-                arguments.declared.arguments(),
-                arguments.for_tests.arguments(chaos),
+                arguments.node.arguments(arguments.node.options().chaos),
                 overrides.clone(),
             ]
             .concat(),

@@ -2,9 +2,7 @@
 
 use super::diagnoses::FailOn;
 use super::ui_on_failure::UiOnFailure;
-use crate::declared::Declared;
-use crate::for_tests::ForTests;
-use crate::schema_registry::WithRegistry;
+use crate::node_flags::Forwarded;
 use crate::{cluster, help};
 use clap::Args;
 use std::ffi::OsString;
@@ -64,13 +62,7 @@ pub struct RunArguments {
     pub(super) admin_listener: Option<String>,
 
     #[command(flatten)]
-    pub(super) declared: Declared,
-
-    #[command(flatten)]
-    pub(super) for_tests: ForTests,
-
-    #[command(flatten)]
-    pub(super) registry: WithRegistry,
+    pub(super) node: Forwarded,
 
     #[command(flatten)]
     pub(super) ui_on_failure: UiOnFailure,

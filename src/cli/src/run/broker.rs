@@ -94,15 +94,15 @@ impl Broker {
         for name in kafka_variables.chain(node::per_node_variables()) {
             command.env_remove(name);
         }
-        let chosen = arguments.for_tests.chosen().map_err(io::Error::other)?;
+        let options = arguments.node.options();
         let ui_time = arguments.ui_on_failure.time().map_err(io::Error::other)?;
-        let needs_admin_listener = chosen.needs_admin_listener() || ui_time.is_some();
+        let needs_admin_listener = options.needs_admin_listener() || ui_time.is_some();
         let admin_listener = arguments.admin_listener.as_deref().or(needs_admin_listener.then_some("0"));
-        command.args((ui_time.is_some() && !chosen.ui).then_some("--ui"));
+        command.args((ui_time.is_some() && !options.ui).then_some("--ui"));
         if let Some(address) = admin_listener {
             command.arg(format!("--admin-listener={address}")).arg("--admin-file").arg(dir.join("admin"));
         }
-        command.args(arguments.registry.address().map(|address| format!("--schema-registry={address}")));
+        command.args(options.schema_registry.as_ref().map(|address| format!("--schema-registry={address}")));
         // The seed can enable the registry too. Without a registry, the file is not written.
         command.arg("--schema-registry-file").arg(dir.join("schema-registry"));
         let observations = Collector::new(arguments.nodes)?;
@@ -114,8 +114,7 @@ impl Broker {
             .args(["--ephemeral", "--ephemeral-id", &id, "--stop-with-parent", "--ready-file"])
             .arg(dir.join("ready"))
             .args(port.map(|port| format!("--port={port}")))
-            .args(arguments.declared.arguments())
-            .args(arguments.for_tests.arguments(chaos))
+            .args(arguments.node.arguments(chaos))
             .args(arguments.overrides.iter().map(|text| format!("--override={text}")))
             .stdin(Stdio::null())
             .env(report::LOG_VARIABLE, report::log_levels())

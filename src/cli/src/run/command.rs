@@ -44,11 +44,11 @@ pub async fn run_command(
     let admin_url = admin.trim().split(',').next().filter(|url| !url.is_empty());
     if let Some(url) = admin_url {
         command.env(ADMIN_URL_VARIABLE, url);
-        if arguments.for_tests.chosen().is_ok_and(|chosen| chosen.ui) {
+        if arguments.node.options().ui {
             eprintln!("ottla: the web UI is at {url}/");
         }
     }
-    if arguments.for_tests.chosen().is_ok_and(|chosen| chosen.strict) {
+    if arguments.node.options().strict {
         command.env(ottla_base::strict::VARIABLE, "1");
     }
     if let Some(seeds) = &seeds {

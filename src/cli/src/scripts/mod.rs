@@ -8,7 +8,6 @@ mod server_stop;
 
 use crate::{image, storage_tool};
 use clap::Args;
-use ottla_broker::boot::Options;
 use ottla_os::shell;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -75,12 +74,6 @@ pub fn without_extension(word: &str) -> String {
 /// Returns the names of all built-in tools.
 pub fn names() -> impl Iterator<Item = &'static str> {
     ottla_tools::names().chain([SERVER_START, SERVER_STOP, STORAGE])
-}
-
-/// Returns options that ignore `KAFKA_*` variables, as Kafka's scripts do. In Kafka's images, the entry point converts
-/// those variables to a file by its own rules.
-pub fn options() -> Options {
-    Options { environment: crate::environment::variables(), ignores_variables: true, ..Options::default() }
 }
 
 /// Runs `ottla tools`, which lists the tools or creates links to them.

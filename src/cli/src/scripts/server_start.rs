@@ -24,7 +24,7 @@ pub fn run(program: &str, arguments: &[String]) -> ExitCode {
     let is_daemon = first == "-daemon";
     match Arguments::read(if is_daemon { rest } else { arguments }) {
         Ok(_) if is_daemon => daemon(program, rest),
-        Ok(given) => crate::serve::run(&Default::default(), options(given)),
+        Ok(given) => crate::serve::run(options(given).into()),
         Err(message) => exit_code(Err(SYNTAX.usage(&message))),
     }
 }
@@ -50,7 +50,7 @@ impl Arguments {
 }
 
 fn options(given: Arguments) -> Options {
-    Options { properties: Some(given.file), overrides: given.overrides, ..super::options() }
+    Options { properties: Some(given.file), overrides: given.overrides, ..crate::configuration::script_options() }
 }
 
 /// Starts the node in the background and returns immediately, as Kafka's script does. Startup errors go to its log.

@@ -33,7 +33,7 @@ pub fn run(arguments: PodArguments) -> ExitCode {
     let agent_listener = agent_listener.unwrap_or_else(|| "0.0.0.0:8443".to_owned());
     let metrics_listener = metrics_listener.unwrap_or_else(|| "0.0.0.0:9404".to_owned());
     let pod = Pod { config_dir, agent_listener, metrics_listener };
-    crate::serve::run_by(&Default::default(), crate::scripts::options(), |options| {
+    crate::serve::run_by(crate::configuration::script_options().into(), |options| {
         if std::env::var_os("OTTLA_LOG").is_none_or(|levels| levels.is_empty()) {
             log4j::follow(pod.config_dir.join("log4j2.properties"));
         }

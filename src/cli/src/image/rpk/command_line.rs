@@ -8,6 +8,8 @@ use std::str::FromStr;
 const SWITCHES: &str = "-h --help -v --verbose -w --watch -e --exit-when-healthy -i --internal -d --dry --if-not-exists \
     -b --print-brokers -t --print-topics --tls-enabled --admin-api-tls-enabled --overprovisioned --check --tune \
     --lock-memory --mbind --thread-affinity --unsafe-bypass-fsync --no-confirm --version";
+/// Flags that need no value in `topic describe`.
+pub const DESCRIBE_SWITCHES: &str = "-s --print-summary -c --print-configs -p --print-partitions -a --print-all";
 
 #[derive(Debug, Default)]
 pub struct CommandLine<'a> {
@@ -49,7 +51,7 @@ impl<'a> CommandLine<'a> {
     /// Returns the flags that need no value. Some letters have a different meaning in each command.
     fn switches(&self) -> impl Iterator<Item = &'static str> {
         let (added, removed) = match self.words.as_slice() {
-            ["topic", "describe" | "info", ..] => (super::describe::FLAGS, ""),
+            ["topic", "describe" | "info", ..] => (DESCRIBE_SWITCHES, ""),
             ["topic", "alter-config", ..] => ("", "-d"),
             _ => ("", ""),
         };

@@ -1,7 +1,7 @@
 //! `rpk topic describe`. As in Redpanda's rpk, a missing topic fails the command only if its settings are requested,
 //! which they are by default.
 
-use super::command_line::CommandLine;
+use super::command_line::{CommandLine, DESCRIBE_SWITCHES};
 use super::connection::{describe_configs, find_topic, send, wait_for_metadata};
 use super::error::Error;
 use super::output::{columns, error_text, id_list, print, section, table};
@@ -15,12 +15,11 @@ use ottla_client::{codes, text};
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-pub const FLAGS: &str = "-s --print-summary -c --print-configs -p --print-partitions -a --print-all";
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 
 pub fn run(line: &CommandLine, names: &[&str]) -> Result<ExitCode, Error> {
-    let servers = servers(line, FLAGS)?;
+    let servers = servers(line, DESCRIBE_SWITCHES)?;
     let flags = [["-s", "--print-summary"], ["-c", "--print-configs"], ["-p", "--print-partitions"]];
     let wanted = match flags.map(|flag| line.is_set(&flag) || line.is_set(&["-a", "--print-all"])) {
         [false, false, false] => [true, true, false],

@@ -43,7 +43,7 @@ pub fn run(line: &CommandLine) -> Result<ExitCode, Error> {
         ..Options::default()
     };
     let on_ready = || announce(&node.http_proxies);
-    Ok(crate::serve::run_by(&Default::default(), options, |options| run_command(options, None, &on_ready)))
+    Ok(crate::serve::run_by(options.into(), |options| run_command(options, None, &on_ready)))
 }
 
 /// Opens the port and prints the phrases for which Testcontainers' Redpanda modules wait.
