@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 /// The layers, highest first. A module may use only those listed after it.
-const LAYERS: [&str; 17] = [
+const LAYERS: [&str; 16] = [
     "boot",
     "http",
     "seed",
@@ -15,7 +15,6 @@ const LAYERS: [&str; 17] = [
     "coordinator",
     "replica",
     "controller",
-    "earlier_releases",
     "limits",
     "client",
     "telemetry",

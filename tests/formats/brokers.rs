@@ -48,7 +48,7 @@ pub fn written() -> Vec<(&'static str, Bytes)> {
             fetch_response(PartitionData::default().with_unknown_tagged_field(OWN_TAG, offset_bytes(9))),
         ),
         ("fetch/untagged", fetch_response(PartitionData::default())),
-        ("activity/request", vec![observations::TAG, observations::ACTIVITY_PART].into()),
+        ("activity/request", vec![observations::TAG, Part::Activity as u8].into()),
         ("chaos/request", Bytes::from_static(b"\x58[\"g\",[\"t\"]]")),
         ("schemas/call/strict", strict_call().encode(Sender::Broker).into()),
     ];
@@ -124,9 +124,10 @@ fn released_messages_between_brokers_are_decoded() {
     }
     let decoded: ClientConnections = serde_json::from_slice(&recorded["connections/response"]).unwrap();
     assert_eq!(json!(decoded), json!(connections()));
-    for (name, purged_end) in [("fetch/purged_end", Some(9)), ("fetch/untagged", None)] {
-        assert_eq!(fetched::Response::decode(&recorded[name]).unwrap().partitions[0].purged_end, purged_end);
-    }
+    // The previous release sends this field beside the compaction report, and a follower skips it.
+    let [tagged, untagged] =
+        ["fetch/purged_end", "fetch/untagged"].map(|name| fetched::Response::decode(&recorded[name]));
+    assert_eq!(tagged.unwrap(), untagged.unwrap());
 }
 
 #[test]

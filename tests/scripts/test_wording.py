@@ -19,7 +19,6 @@ PHRASES = {
 # Released programs match these texts, so they cannot change.
 RELEASED = (
     "is no key of a broker",  # the test packages
-    "node {id} goes on",  # compat-tests/released.toml
     "ottla-made-anew",  # the name of a stored file
 )
 # Comments and character literals are matched only so that a quote in them does not start a string.

@@ -118,6 +118,10 @@ leniencies! {
     ///
     /// A share consumer above its quota gets no records, although they are locked and count as delivered.
     ShareQuota = "share-quota",
+    /// An error to a share consumer names no leader, unless the leader has changed.
+    ///
+    /// Errors to a share consumer name broker 0 as the leader, which can stall franz-go before 1.22.3.
+    ShareLeaderHint = "share-leader-hint",
     /// With `--as-version`, topics have the current release's settings, defaults and bounds.
     ///
     /// With `--as-version`, topics have that release's settings, defaults and bounds.

@@ -118,10 +118,6 @@ pub struct Reservation {
     bytes: usize,
 }
 
-// Released types that now hold a reservation had this trait, which the budget's lock would remove. A panic ends the
-// node anyway.
-impl std::panic::RefUnwindSafe for Reservation {}
-
 impl Reservation {
     /// Reserves `bytes`. This may block the thread.
     pub fn new(bytes: usize) -> Result<Reservation, Denied> {

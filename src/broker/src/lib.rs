@@ -13,6 +13,5 @@ pub mod seed;
 pub mod server;
 
 pub use ottla_server::{
-    client, controller, coordinator, earlier_releases, errors, limits, node, remote, replica, security, share,
-    telemetry, time,
+    client, controller, coordinator, errors, limits, node, remote, replica, security, share, telemetry, time,
 };

@@ -22,7 +22,7 @@ pub struct Sender<'a> {
 
 impl Sender<'_> {
     /// Whether the client's library handles the action. Some libraries are identified only by the request's version.
-    pub fn recovers_at_version(self, api_version: i16, trigger: Trigger, action: Action) -> bool {
+    pub fn recovers_from(self, api_version: i16, trigger: Trigger, action: Action) -> bool {
         match (self.software, trigger, api_version) {
             // Once `stop()` has begun, aiokafka no longer looks for its coordinator, and retries the last commit forever.
             // Any commit may be the last one.
@@ -52,11 +52,7 @@ impl Sender<'_> {
             return KafkaError::CoordinatorLoadInProgress;
         }
         match error {
-            _ if commit_version
-                .is_none_or(|it| self.recovers_at_version(it, Trigger::Commit, Action::Error(error))) =>
-            {
-                error
-            }
+            _ if commit_version.is_none_or(|it| self.recovers_from(it, Trigger::Commit, Action::Error(error))) => error,
             KafkaError::NotCoordinator => KafkaError::CoordinatorLoadInProgress,
             _ => KafkaError::NotCoordinator,
         }
@@ -66,7 +62,7 @@ impl Sender<'_> {
         LIBRDKAFKA.iter().any(|part| self.software.contains(part))
     }
 
-    pub(crate) fn named_client_recovers(self, trigger: Trigger, action: Action) -> bool {
+    fn named_client_recovers(self, trigger: Trigger, action: Action) -> bool {
         let closes = closes(action);
         if self.software == FRANZ_GO {
             // It takes a connection that closes at its first request for a missing SASL configuration, and numbers each
@@ -99,7 +95,7 @@ mod tests {
         let left_out = |software, version, trigger: Trigger| {
             let sender = Sender { software, correlation_id: 9 };
             let mut actions = trigger.choices().concat();
-            actions.retain(|action| !sender.recovers_at_version(version, trigger, *action));
+            actions.retain(|action| !sender.recovers_from(version, trigger, *action));
             actions
         };
         let aiokafka = left_out("", 3, Trigger::Commit);

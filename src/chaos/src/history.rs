@@ -154,8 +154,7 @@ pub struct LostRace {
     pub resource: Option<Name>,
     /// The name of the error, or `None` for an outdated response.
     pub error: Option<String>,
-    /// The time from the change until the request arrived. Earlier releases do not send it.
-    #[serde(default)]
+    /// The time from the change until the request arrived.
     pub after_ms: Option<u64>,
 }
 

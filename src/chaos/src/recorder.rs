@@ -160,7 +160,7 @@ impl Recorder {
 
     /// Notes the committed offset that a client has read. Only the first read after a rebalance counts, because
     /// applications also poll their offsets.
-    pub fn on_resuming(
+    pub fn on_offset_fetched(
         &mut self,
         group: &str,
         client_id: &str,

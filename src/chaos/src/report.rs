@@ -199,7 +199,7 @@ mod tests {
         leader.on_fetched((1, "a"), orders(), 0, true, 1);
         leader.on_fetched((1, "a"), orders(), 30, false, 2);
         coordinator.on_evicted("g", "a", committing, 3);
-        coordinator.on_resuming("g", "b", (orders(), None), 4);
+        coordinator.on_offset_fetched("g", "b", (orders(), None), 4);
         (leader, coordinator)
     }
 
@@ -221,7 +221,7 @@ mod tests {
         let (mut leader, mut coordinator) = evicted(&[]);
         coordinator.on_joining("g", 0, 5);
         coordinator.on_evicted("g", "a", &[], 6);
-        coordinator.on_resuming("g", "a", (orders(), None), 7);
+        coordinator.on_offset_fetched("g", "a", (orders(), None), 7);
         leader.on_fetched((2, "a"), orders(), 0, true, 8);
         let expected = "Offsets 0 to 29 of orders-0 were delivered again to group \"g\".";
         assert_eq!(all_effects(&[&leader, &coordinator]), [expected]);
@@ -229,7 +229,8 @@ mod tests {
 
     #[test]
     fn reading_in_another_group_or_after_a_reset_is_no_redelivery() {
-        let others: [fn(&mut Recorder); 2] = [|it| it.on_resuming("h", "b", (orders(), None), 5), |it| it.reset(5)];
+        let others: [fn(&mut Recorder); 2] =
+            [|it| it.on_offset_fetched("h", "b", (orders(), None), 5), |it| it.reset(5)];
         for other in others {
             let (mut leader, mut coordinator) = evicted(&[]);
             other(&mut coordinator);
@@ -244,7 +245,7 @@ mod tests {
         let mut node = Recorder::default();
         node.on_joining("g", 0, 1);
         assert_eq!(reason(&node), Some(Spared::OwnOffsets));
-        node.on_resuming("g", "a", (orders(), None), 2);
+        node.on_offset_fetched("g", "a", (orders(), None), 2);
         assert_eq!(reason(&node), Some(Spared::NoRecords));
         node.on_fetched((1, "a"), orders(), 0, true, 3);
         assert_eq!(reason(&node), Some(Spared::NoOpportunity));
@@ -253,7 +254,7 @@ mod tests {
         node.on_evicted("g", "a", &[], 5);
         assert_eq!(reason(&node), Some(Spared::NotReadAgain));
         assert!(report(&[&node], Period::SinceReset, &|_| false).spared.is_empty());
-        node.on_resuming("g", "a", (orders(), None), 6);
+        node.on_offset_fetched("g", "a", (orders(), None), 6);
         node.on_fetched((1, "a"), orders(), 0, true, 7);
         assert_eq!(reason(&node), None);
         node.reset(8);
@@ -268,7 +269,7 @@ mod tests {
         for number in 0..300 {
             let name = &format!("test-{number}");
             node.on_evicted(name, name, &[(orders(), 5)], 1);
-            node.on_resuming(name, name, (orders(), None), 1);
+            node.on_offset_fetched(name, name, (orders(), None), 1);
             node.on_fetched((number, name), orders(), 0, number < 250, 1);
             for kind in [Kind::Evict, Kind::Delay] {
                 let (api, client_id, outcome) = Default::default();

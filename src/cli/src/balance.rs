@@ -109,7 +109,7 @@ pub fn run(given: BalanceArguments) -> ExitCode {
         disk_percent_max: given.max_disk_percent,
         stall_timeout: Duration::from_secs(given.stall_timeout.into()),
     };
-    balance::run_with(&options, Policy { rebalance: given.rebalance, allow_fewer_racks: given.allow_fewer_racks })
+    balance::run(&options, Policy { rebalance: given.rebalance, allow_fewer_racks: given.allow_fewer_racks })
 }
 
 pub fn rate(text: &str) -> Result<u64, &'static str> {

@@ -3,7 +3,7 @@
 use crate::help;
 use clap::error::ErrorKind;
 use clap::{ArgGroup, Args, value_parser};
-use ottla_tools::copy::{self, Extras, Options, Since, Slice, TopicPattern};
+use ottla_tools::copy::{self, Options, Since, Slice, TopicPattern};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -149,7 +149,7 @@ pub struct CopyArguments {
 
 pub fn run(given: CopyArguments) -> ExitCode {
     let topic_masks = given.mask_in.as_chunks().0.iter().map(topic_mask).collect::<Result<_, _>>();
-    let extras = Extras {
+    let options = Options {
         topic_masks: topic_masks.unwrap_or_else(|error| error.exit()),
         until: given.until,
         partitions: given.partition,
@@ -158,8 +158,6 @@ pub fn run(given: CopyArguments) -> ExitCode {
         repartition: given.repartition,
         fail_if_readable: given.fail_if_readable,
         allow_readable: given.allow_readable,
-    };
-    let options = Options {
         bootstrap_server: given.bootstrap_server,
         command_config: given.command_config,
         schema_registry: given.schema_registry,
@@ -171,7 +169,7 @@ pub fn run(given: CopyArguments) -> ExitCode {
         mask_key_file: given.mask_key_file,
         to: given.to,
     };
-    copy::run_with(&options, &extras)
+    copy::run(&options)
 }
 
 /// Clap cannot give the two values of one option different types.

@@ -94,8 +94,9 @@ pub fn run(given: DoctorArguments) -> ExitCode {
         format: if json { Format::Json } else { Format::Text },
         interval: Duration::from_secs(interval),
         timeout: Duration::from_secs(timeout),
+        allowed: allowed.collect(),
     };
-    doctor::run_with(&options, &Vec::from_iter(allowed))
+    doctor::run(&options)
 }
 
 /// The check reads the file again, and would find a pipe empty.

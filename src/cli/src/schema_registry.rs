@@ -88,7 +88,7 @@ async fn serve(arguments: &FrontArguments) -> io::Result<()> {
     let variable = std::env::var(strict::VARIABLE).unwrap_or_default();
     let is_strict = arguments.strict || parse_switch(strict::VARIABLE, &variable).map_err(io::Error::other)?;
     let strictness = if is_strict { Strictness::strict(None) } else { Strictness::default() };
-    front::open_with(bound, config, strictness).await?;
+    front::open(bound, config, strictness).await?;
     // Harnesses of Confluent's image wait for these words.
     tracing::info!("Schema registry at {url}. Server started, listening for requests...");
     arguments.ready_file.iter().try_for_each(|path| write_ready_file(path, &url)).map_err(io::Error::other)?;

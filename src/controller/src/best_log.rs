@@ -17,7 +17,7 @@ pub enum Knowledge<'a> {
     Gone,
     /// No report has arrived yet.
     Awaited,
-    /// The broker is Apache Kafka or an earlier release, and reports no logs.
+    /// The broker is Apache Kafka, and reports no logs.
     Silent,
     Reported(&'a LogReport, &'a LogEnd),
 }

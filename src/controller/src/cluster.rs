@@ -11,7 +11,7 @@ use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
 use ottla_metadata::features::{KRAFT_VERSION, METADATA_VERSION};
 use ottla_metadata::partition::NO_LEADER;
-use ottla_metadata::{BrokerRegistration, Endpoint, MetadataVersion, VersionRange, VersionedRecord};
+use ottla_metadata::{BrokerRegistration, Endpoint, VersionRange, VersionedRecord};
 use ottla_record::generated::metadata::*;
 use ottla_storage::log_dirs::space::may_use_margin;
 use std::collections::{BTreeMap, BTreeSet};
@@ -220,22 +220,16 @@ pub(crate) fn unregister_controller(ctx: &Context<'_>, controller_id: i32) -> Re
             "Controller cannot unregister itself while it is active.",
         ));
     }
-    check_controller_unregistration(ctx.version)?;
+    if !ctx.version.is_controller_unregistration_supported() {
+        let text = "The current MetadataVersion is too old to support controller unregistration.";
+        return Err(ApiError::new(KafkaError::UnsupportedVersion, text));
+    }
     if ctx.image.controller(controller_id).is_none() {
         let text = format!("Controller ID {controller_id} is not currently registered.");
         return Err(ApiError::new(KafkaError::ControllerIdNotRegistered, text));
     }
     let record = MetadataRecord::UnregisterController(UnregisterControllerRecord { controller_id });
     Ok(Decision::atomic(vec![VersionedRecord::new(record, 0)], Response::Done))
-}
-
-/// Fails if the `metadata.version` has no record for unregistering a controller.
-pub fn check_controller_unregistration(version: MetadataVersion) -> Result<(), ApiError> {
-    if version.is_controller_unregistration_supported() {
-        return Ok(());
-    }
-    let text = "The current MetadataVersion is too old to support controller unregistration.";
-    Err(ApiError::new(KafkaError::UnsupportedVersion, text))
 }
 
 pub(crate) fn broker_heartbeat(

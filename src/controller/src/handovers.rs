@@ -1,6 +1,5 @@
 //! Tracks leadership handovers. A leader that its followers cannot reach proposes an ISR without itself
-//! (`ottla_replication::progress`). The controllers of Apache Kafka and of older Ottla releases reject that as an
-//! invalid request.
+//! (`ottla_replication::progress`). Apache Kafka's controllers reject that as an invalid request.
 //!
 //! Owner: the controller thread. The state is not persisted, so a new active controller may elect such a leader again.
 

@@ -61,7 +61,6 @@ pub mod voters;
 pub mod wire;
 
 pub use self::core::{Completed, ControllerCore, ControllerError, CoreParams, Outputs};
-pub use cluster::check_controller_unregistration;
 pub use configs::{ConfigSchema, ConfigValidationError};
 pub use decide::{Controller, ControllerConfig, Decision};
 pub use ottla_metadata::requests;

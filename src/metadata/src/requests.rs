@@ -305,7 +305,7 @@ pub struct BrokerHeartbeat {
     pub short_log_dirs: Vec<Uuid>,
     /// Directories that take no new partitions; `None` when not known yet.
     pub cordoned_log_dirs: Option<Vec<Uuid>>,
-    /// The state of the broker's replica logs. It is `None` from brokers of Apache Kafka and of earlier releases.
+    /// The state of the broker's replica logs. It is `None` from brokers of Apache Kafka.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_reports: Option<crate::log_report::LogReports>,
 }

@@ -1,5 +1,4 @@
-//! The one tagged field that Ottla's nodes add to Kafka's messages, at their top level, in a header, or in a
-//! partition of a Fetch response. Kafka skips it.
+//! The one tagged field that Ottla's nodes add to Kafka's messages, at their top level or in a header. Kafka skips it.
 //!
 //! Pure functions on encoded bodies, so no codec needs to know of the tag. The broker defines its content.
 

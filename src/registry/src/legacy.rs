@@ -2,7 +2,7 @@
 //!
 //! These clients do not state their version, so they are recognized by elimination. The HTTP listener marks a call
 //! whose headers could be theirs, and the leader of `_schemas` disregards the mark if the call has a parameter that
-//! only later clients send. The mark is a query parameter, so a leader of an earlier release ignores it.
+//! only later clients send. The mark is a query parameter.
 //!
 //! Invariant: a GET never omits metadata or rules. A 7.x client sends the same request as an old one, and would
 //! silently skip the rules. Likewise, a GET omits a version's GUID only if the client can compute it.

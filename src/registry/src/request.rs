@@ -7,7 +7,6 @@ use crate::parameters::{Parameters, decoded};
 use bytes::Bytes;
 use ottla_base::json::values_in;
 use ottla_metadata::acl::{Operation, Resource};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value};
 
 /// The maximum number of JSON values in a request body, because a parsed value takes far more memory than its text.
@@ -88,7 +87,7 @@ impl Request {
         let segments: Vec<&str> = segments.iter().map(String::as_str).collect();
         let mut segments = &segments[..];
         let mut base = DEFAULT.to_owned();
-        // A forwarded call may have several base paths: see `for_any_release`.
+        // Only the last base path counts. The previous release adds base paths to the calls that it forwards.
         while let ["contexts", context, _, ..] = segments {
             base = names::context(context)?;
             segments = &segments[2..];
@@ -135,30 +134,14 @@ impl Request {
         }
     }
 
-    /// Whether the request names a context other than the default one.
-    pub fn has_context(&self) -> bool {
-        self.context() != DEFAULT
-    }
-
     /// Returns the context, as `.team`, that the request creates unless it exists.
     pub fn context_to_create(&self) -> Option<&str> {
-        (matches!(self.route, Route::Register(_)) && self.has_context()).then(|| names::shown(self.context()))
+        (matches!(self.route, Route::Register(_)) && self.context() != DEFAULT).then(|| names::shown(self.context()))
     }
 
     /// Whether the request asks for nothing but the schema of an id or a GUID, which never changes.
     pub fn is_for_unchanging_data(&self) -> bool {
         matches!(self.route, Route::Schema(_, Aspect::Whole | Aspect::Text)) && !self.parameters.fetch_max_id
-    }
-
-    /// Returns `call` in the form in which it is forwarded. A release without contexts ignores `?subject=` and would
-    /// return the default context's schema, so a base path is added, which such a release rejects. Only the last base
-    /// path counts, so a second one preserves the call's meaning.
-    pub fn for_any_release(&self, call: &Call) -> Call {
-        if !self.has_context() || !matches!(self.route, Route::Schema(..)) {
-            return call.clone();
-        }
-        let context = utf8_percent_encode(self.context(), NON_ALPHANUMERIC);
-        Call { target: format!("/contexts/{context}/contexts/.{}", call.target), ..call.clone() }
     }
 
     /// Returns the permission that the request needs, or `None` for a read. The subjects `T-key` and `T-value` belong

@@ -259,19 +259,14 @@ fn the_id_of_an_unreadable_record_is_not_reused() {
 }
 
 #[test]
-fn a_forwarded_call_names_its_context_in_the_base_path_and_keeps_its_meaning() {
-    for (target, is_changed) in [
-        ("/schemas/ids/1?subject=:.team:a", true),
-        ("/contexts/./schemas/ids/1/schema?subject=%3A.a%2Fb%3A", true),
-        ("/contexts/.team/schemas/ids/1", true),
-        ("/schemas/ids/1?subject=a", false),
+fn a_call_that_the_previous_release_forwards_keeps_its_meaning() {
+    for target in [
+        "/schemas/ids/1?subject=:.team:a",
+        "/contexts/./schemas/ids/1/schema?subject=%3A.a%2Fb%3A",
+        "/contexts/.team/schemas/ids/1",
     ] {
-        let call = Call::get(target.to_owned());
-        let before = Request::of(&call).unwrap();
-        let passed = before.for_any_release(&call);
-        assert_eq!(passed.target.starts_with("/contexts/%3A"), is_changed, "{target}");
-        // `ottla schema-registry` forwards the call to a broker, which forwards it to the leader.
-        let after = Request::of(&before.for_any_release(&passed)).unwrap();
+        let before = Request::of(&Call::get(target.to_owned())).unwrap();
+        let after = Request::of(&Call::get(format!("/contexts/%3A%2Eteam%3A/contexts/.{target}"))).unwrap();
         assert_eq!(after.parameters.base, before.parameters.base, "{target}");
         assert_eq!((after.route, after.parameters.subject), (before.route, before.parameters.subject));
     }

@@ -3,8 +3,6 @@
 //! Invariant: a schema and a [`DecodedText`] keep their reservation until they are dropped. So a node must not keep
 //! them while it waits for a request.
 
-use std::panic::AssertUnwindSafe;
-
 use ottla_base::work_memory::Reservation;
 
 use crate::{DECODED_BYTES_MAX, Invalid};
@@ -12,7 +10,7 @@ use crate::{DECODED_BYTES_MAX, Invalid};
 /// A reservation that grows in steps, because each step of a large one takes a lock.
 #[derive(Debug, Default)]
 pub struct Memory {
-    reservation: AssertUnwindSafe<Reservation>,
+    reservation: Reservation,
     /// The sum of what was added. A caller that has freed memory may lower it, so that the reservation is reused.
     pub bytes: usize,
 }

@@ -75,14 +75,6 @@ impl Settings {
         self.get(key).map(|text| text.parse().ok().filter(|n| allowed.contains(n)).ok_or_else(rejection)).transpose()
     }
 
-    /// Downgrades an error to a warning, for a setting that an earlier release ignored.
-    pub fn or_default<T>(read: Result<Option<T>, ConfigError>) -> Option<T> {
-        read.unwrap_or_else(|rejection| {
-            tracing::warn!("{}. The default is used instead. Correct or remove the setting.", rejection.0);
-            None
-        })
-    }
-
     /// Builds the error for a setting. It names the value unless that is a secret.
     pub fn invalid(&self, key: &str, why: impl Display) -> ConfigError {
         let is_secret = key.strip_prefix("storage.").is_some_and(ottla_base::config::secrets::is_secret_of_store);

@@ -194,10 +194,11 @@ async fn an_unresponsive_server_or_an_oversized_response_is_an_error() {
 }
 
 #[test]
-fn an_invalid_setting_that_an_earlier_release_ignored_does_not_prevent_startup() {
+fn an_invalid_attempt_timeout_or_checksum_flag_is_rejected() {
     let attempt = "~storage.s3.api.call.attempt.timeout";
     for pair in [(attempt, "0"), (attempt, "-1"), (attempt, "2s"), ("~storage.aws.checksum.check.enabled", "yes")] {
-        assert_eq!(store(&[("~storage.url", "s3://bucket"), pair]).err(), None, "{pair:?}");
+        let error = store(&[("~storage.url", "s3://bucket"), pair]).err().unwrap();
+        assert!(error.contains(&pair.0[1..]) && error.contains(": it must be "), "{error}");
     }
 }
 

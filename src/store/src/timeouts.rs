@@ -53,7 +53,7 @@ impl Timeouts {
     pub fn new(settings: &Settings) -> std::result::Result<Timeouts, ConfigError> {
         let read = |key| Ok(settings.number(key, 1..=i64::MAX as u64)?.map(|ms| ms.min(u32::MAX.into())));
         let call_ms: Option<u64> = read("storage.s3.api.call.timeout")?;
-        let attempt_ms = Settings::or_default(read("storage.s3.api.call.attempt.timeout"));
+        let attempt_ms = read("storage.s3.api.call.attempt.timeout")?;
         Ok(Timeouts {
             call: call_ms.map_or(CALL_IDLE_MAX, Duration::from_millis),
             attempt: attempt_ms.map(Duration::from_millis),

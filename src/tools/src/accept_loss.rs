@@ -137,8 +137,7 @@ async fn send_lost_offsets_request(
     let timeout = if give_up.is_empty() { DESCRIBE_TIMEOUT } else { GIVE_UP_TIMEOUT };
     let response = client.call("acceptLoss", To::Node(broker)).timeout(timeout).send_own(&request).await;
     let response = response.map_err(|cause| {
-        let text =
-            format!("broker {broker} does not respond. It may be stopped, or run Apache Kafka or an earlier Ottla");
+        let text = format!("broker {broker} does not respond. It may be stopped, or run Apache Kafka");
         Error::kafka(text).caused_by(cause)
     })?;
     let response = LostOffsetsResponse::decode(&response).map_err(|error| Error::kafka(error.to_string()))?;

@@ -17,7 +17,6 @@ use ottla_coordinator::transaction::api::TransactionResponse;
 use ottla_metadata::requests::{Request, Response};
 use ottla_replication::partition::{Acks, FetchPosition, Fetched, IsrProposal};
 use ottla_storage::log::AppendInfo;
-use ottla_storage::log::CompactionReport;
 use ottla_storage::log::DeletedPrefix;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -101,7 +100,6 @@ pub struct FollowerRequest {
 #[derive(Clone, Debug)]
 pub struct FetchedPartition {
     pub fetched: Fetched,
-    pub report: Option<CompactionReport>,
     pub deleted_prefix: Option<DeletedPrefix>,
     /// The partition history that the leader's log belongs to (see `truth`). The real protocol has no such field.
     pub history: Option<u32>,

@@ -22,7 +22,8 @@ use ottla_replication::partition::{
 };
 use ottla_storage::log::cleaner::Cleaning;
 use ottla_storage::log::{
-    AppendBatch, AppendError, AppendOrigin, FetchPlan, LogEffect, LogSnapshot, ReadError, Scrub, ScrubScope, TxnCheck,
+    AppendBatch, AppendError, AppendOrigin, CompactionReport, FetchPlan, LogEffect, LogSnapshot, ReadError, Scrub,
+    ScrubScope, TxnCheck,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -396,13 +397,13 @@ impl World {
             None => return Ok(Err(KafkaError::NotLeaderOrFollower)),
         };
         let high_watermark = view.high_watermark_for(parts_at.map_or(asked.fetch_offset, |_| i64::MAX));
-        let purged_end = view.purged_end().map(|end| if self.bug == Some(Bug::StaleFollowerAppends) { 0 } else { end });
-        let mut report = view.compaction_report().filter(|_| self.bug != Some(Bug::StaleFollowerAppends));
-        if let (Some(Bug::EveryGapSuspected), Some(report)) = (self.bug, &mut report) {
-            report.purged_end = end;
-        }
-        let fetched = Fetched { records, high_watermark, log_start_offset, diverging: parts_at, purged_end };
-        Ok(Ok((FetchedPartition { fetched, report, deleted_prefix: view.log.deleted_prefix, history }, end)))
+        let compaction = view.compaction_report().map(|report| match self.bug {
+            Some(Bug::StaleFollowerAppends) => CompactionReport::unknown_below(0, asked.leader_epoch),
+            Some(Bug::EveryGapSuspected) => CompactionReport { purged_end: end, ..report },
+            _ => report,
+        });
+        let fetched = Fetched { records, high_watermark, log_start_offset, diverging: parts_at, compaction };
+        Ok(Ok((FetchedPartition { fetched, deleted_prefix: view.log.deleted_prefix, history }, end)))
     }
 
     /// A leader records a follower's position.

@@ -93,7 +93,7 @@ def test_stop_returns_when_the_cluster_has_stopped_and_keeps_its_data(job: Job) 
     with job.started("cluster", "--dir", "data", "--ready-file", "ready") as process:
         job.wait_for("ready")
         done = job.shell("ottla cluster pause 1 --dir data && ottla cluster stop", OTTLA_CLUSTER_DIR="data")
-        assert (done.returncode, done.stdout) == (0, "node 1 is held\nthe cluster has stopped\n"), done
+        assert (done.returncode, done.stdout) == (0, "node 1 is paused\nthe cluster has stopped\n"), done
         assert len(list(job.path.glob("data/node-*/data/.kafka_cleanshutdown"))) == 3
         assert process.wait(PATIENCE) == 0
     for action in ("status", "stop"):

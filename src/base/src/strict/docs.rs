@@ -9,12 +9,6 @@ use std::fmt::Write;
 const BEGIN: &str = "<!-- generated from src/base/src/strict.rs -->\n";
 const END: &str = "<!-- /generated -->\n";
 
-/// The rules whose code asks `Strictness::is_strict`. A new variant would break exhaustive matches on the released enum.
-const WITHOUT_VARIANT: [(&str, &str); 1] = [(
-    "share-leader-hint",
-    "Errors to a share consumer name broker 0 as the leader, which can stall franz-go before 1.22.3.",
-)];
-
 #[test]
 fn strict_page_equals_the_table() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/strict.md");
@@ -33,8 +27,7 @@ fn strict_page_equals_the_table() {
 
 /// Sorts the rules by name, because readers look up the name that a report has printed.
 fn render() -> String {
-    let mut rules: BTreeMap<_, _> = Leniency::ALL.iter().map(|&it| (it.name(), strict_behaviour(it))).collect();
-    rules.extend(WITHOUT_VARIANT.map(|(name, text)| (name, text.to_owned())));
+    let rules: BTreeMap<_, _> = Leniency::ALL.iter().map(|&it| (it.name(), strict_behaviour(it))).collect();
     let mut table = "\n| Rule | With `--strict` |\n|---|---|\n".to_owned();
     for (name, text) in rules {
         // Writing to a String cannot fail.

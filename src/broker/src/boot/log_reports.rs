@@ -1,8 +1,8 @@
 //! Forwards the replicas' reports about their logs to the broker's heartbeats.
 //!
-//! The controllers of Apache Kafka and of earlier releases do not accept these reports. Under them, a corrupt replica
-//! leaves the ISR by being briefly assigned to the directory LOST. A leader does this only once per corruption, because
-//! it cannot know whether the next leader's log is any better.
+//! Apache Kafka's controllers do not accept these reports. Under them, a corrupt replica leaves the ISR by being
+//! briefly assigned to the directory LOST. A leader does this only once per corruption, because it cannot
+//! know whether the next leader's log is any better.
 //!
 //! Runs on the control runtime.
 

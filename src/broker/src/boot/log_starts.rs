@@ -170,7 +170,7 @@ impl Link {
             high_watermark: answer.high_watermark,
             log_start_offset: answer.log_start_offset,
             diverging: answer.diverging,
-            purged_end: answer.purged_end,
+            compaction: answer.compaction,
         };
         if let Ok(Follow::Truncate(offset)) = replica.on_fetched(&asked, &fetched) {
             let replicas = Arc::clone(&self.node.replicas);

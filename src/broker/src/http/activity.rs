@@ -3,10 +3,10 @@
 //! Invariant: a reader sees only the topics and groups that it may describe. It sees a client id only if it may
 //! describe the client's group or the cluster.
 
-use super::diagnoses::gather_part;
+use super::diagnoses::gather;
 use super::{Answer, Refusal, User};
 use crate::node::Node;
-use crate::server::handlers::observations::ACTIVITY_PART;
+use crate::server::handlers::observations::Part;
 use ottla_diagnostics::Coverage;
 use ottla_diagnostics::activity::{Facts, Scope, Visible, summarize};
 use ottla_metadata::acl::{Operation, Resource};
@@ -32,7 +32,7 @@ pub async fn get(node: &Arc<Node>, user: &User, query: &str) -> Answer {
 
 /// Returns the activity since a mark, or else since startup or the last reset.
 pub async fn list(node: &Arc<Node>, user: &User, since: Option<i64>, topic: Option<&str>) -> Answer {
-    let (nodes, unreached) = gather_part::<Facts>(node, ACTIVITY_PART).await?;
+    let (nodes, unreached) = gather::<Facts>(node, Part::Activity).await?;
     let coverage = if unreached.is_empty() { Coverage::AllBrokers } else { Coverage::SomeBrokers };
     let scope = Scope { since: since.unwrap_or(0).max(0), coverage };
     let (user, topic) = (user.clone(), topic.map(str::to_owned));

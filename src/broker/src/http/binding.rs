@@ -105,8 +105,7 @@ fn bind_sockets(host: Option<&str>, port: u16) -> io::Result<Vec<std::net::TcpLi
 
 /// Binds a single address of `host`, after binding all of them has failed with `error`.
 ///
-/// Earlier releases bound only one address, and started even if another program had the port on IPv6. This fallback
-/// preserves that. A port in use on IPv4 is still an error.
+/// A node thus starts even if another program has the port on IPv6. A port in use on IPv4 is still an error.
 fn bind_one(host: &str, port: u16, error: &io::Error) -> Option<(SocketAddr, std::net::TcpListener)> {
     let addresses = (host, port).to_socket_addrs().ok()?;
     let socket = addresses

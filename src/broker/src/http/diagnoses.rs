@@ -65,15 +65,7 @@ fn may_read(user: &User, diagnosis: &Diagnosis) -> bool {
 }
 
 /// Returns the requested data of each broker that responded, and the ids of the other brokers.
-async fn gather<T: DeserializeOwned + Send + 'static>(node: &Arc<Node>, part: Part) -> Answer<(Vec<T>, Vec<i32>)> {
-    gather_part(node, part as u8).await
-}
-
-/// As [`gather`], for the part with this number.
-pub async fn gather_part<T: DeserializeOwned + Send + 'static>(
-    node: &Arc<Node>,
-    part: u8,
-) -> Answer<(Vec<T>, Vec<i32>)> {
+pub async fn gather<T: DeserializeOwned + Send + 'static>(node: &Arc<Node>, part: Part) -> Answer<(Vec<T>, Vec<i32>)> {
     if node.testing.observer.is_none() {
         return Err(Refusal::missing("the diagnoses are off. Start the node with --diagnoses"));
     }
@@ -89,11 +81,11 @@ pub async fn gather_part<T: DeserializeOwned + Send + 'static>(
     Ok((parts.into_iter().map(|(_, part)| part).collect(), unreached))
 }
 
-async fn ask<T: DeserializeOwned + Send + 'static>(node: Arc<Node>, id: i32, part: u8) -> Option<(i32, T)> {
+async fn ask<T: DeserializeOwned + Send + 'static>(node: Arc<Node>, id: i32, part: Part) -> Option<(i32, T)> {
     let json = if id == node.id {
-        observations::read_part(&node, part).await?.into()
+        observations::read(&node, part).await?.into()
     } else {
-        let request = [observations::TAG, part];
+        let request = [observations::TAG, part as u8];
         let asking = Box::pin(node.admin_brokers.call(id, PEER, &request, RESPONSE_BYTES_MAX));
         time::timeout(node.config.waits.admin_request, asking).await.ok()?.ok()?
     };

@@ -1,8 +1,8 @@
 //! Remembers how each topic and subject was declared when it was seeded. Startup can then tell a changed declaration
 //! from the changes that clients have made since.
 //!
-//! These are notes of [`NoteKind::Topic`] with a name that no topic can have, because controllers of earlier releases
-//! store those too. Apache Kafka's controllers store none. Their JSON and its checksums are a stored format.
+//! These are notes of [`NoteKind::Topic`] with a name that no topic can have. Apache Kafka's controllers store none.
+//! Their JSON and its checksums are a stored format.
 
 use super::failure::Failure;
 use crate::node::Node;

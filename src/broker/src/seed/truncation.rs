@@ -7,7 +7,7 @@ use std::path::Path;
 
 /// The name of the seed in a directory that `ottla copy` writes.
 pub(super) const COPY_FILE: &str = "seed.yaml";
-/// These are comments, so that earlier releases can load a copy too.
+/// These comments are part of the format of a copy.
 const FIRST_LINE: &str = "# A copy by `ottla copy`. It is complete only with its last line.";
 const LAST_LINE: &str = "# End of the copy.";
 /// A path and a number follow. The number does not depend on a file's encoding, line endings or indentation.

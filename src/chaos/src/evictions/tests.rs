@@ -23,7 +23,7 @@ impl Cluster {
     fn join(&mut self, group: &str) -> &mut Cluster {
         let now_ms = self.tick();
         self.coordinator.on_joining(group, 0, now_ms);
-        self.coordinator.on_resuming(group, "c", (orders(0), None), now_ms);
+        self.coordinator.on_offset_fetched(group, "c", (orders(0), None), now_ms);
         self
     }
 
@@ -92,7 +92,7 @@ fn groups_with_one_client_id_that_begin_together_must_agree() {
 fn a_group_that_resumes_at_another_committed_offset_causes_no_doubt() {
     for (committed, expected) in [(5, Ok(vec![9])), (9, Err(Spared::SharedClientId))] {
         let mut cluster = Cluster::default();
-        cluster.coordinator.on_resuming("h", "c", (orders(0), Some(committed)), 0);
+        cluster.coordinator.on_offset_fetched("h", "c", (orders(0), Some(committed)), 0);
         assert_eq!(cluster.join("g").list(Moving, 9).fetch(9).needed(&[None]), expected);
     }
 }

@@ -119,8 +119,8 @@ async fn act(nodes: &[Mutex<Node>], line: &str) -> io::Result<String> {
     let mut node = target.lock().await;
     match action {
         "kill" => node.kill().await.map(|()| format!("node {id} is killed")),
-        "pause" => node.pause().await.map(|()| format!("node {id} is held")),
-        "resume" => node.resume().map(|()| format!("node {id} goes on")),
+        "pause" => node.pause().await.map(|()| format!("node {id} is paused")),
+        "resume" => node.resume().map(|()| format!("node {id} is resumed")),
         "restart" => {
             node.stop().await;
             node.start()?;

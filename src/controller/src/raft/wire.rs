@@ -158,8 +158,7 @@ impl PeerMessage {
         self.kind == MessageKind::AppendResponse && self.reject && self.commit_term == WANTS_SNAPSHOT
     }
 
-    /// Whether an operator has declared the sender's log complete ([`super::survivor`]). Earlier releases do not read
-    /// this.
+    /// Whether an operator has declared the sender's log complete ([`super::survivor`]).
     pub(crate) fn is_from_survivor(&self) -> bool {
         self.kind.is_request() && self.reject && self.standing == VoterStatus::Member
     }

@@ -12,15 +12,14 @@ pub fn user_id() -> u32 {
 }
 
 pub fn spawn_daemon(name: &str, arguments: &[String], log: File) -> io::Result<()> {
-    as_daemon(&mut Command::new(std::env::current_exe()?), name)
+    Command::new(std::env::current_exe()?)
+        .arg0(name)
+        // With its own process group, neither Ctrl-C nor closing the terminal stops it.
+        .process_group(0)
         .args(arguments)
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log)
         .spawn()
         .map(drop)
-}
-
-pub fn as_daemon<'a>(command: &'a mut Command, name: &str) -> &'a mut Command {
-    command.arg0(name).process_group(0)
 }

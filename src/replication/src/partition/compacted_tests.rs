@@ -329,8 +329,9 @@ fn a_corrupt_epoch_in_the_leaders_batch_does_not_truncate_the_intact_copy() {
             batch[14] ^= 4;
         }
         let records = batch.into();
-        let fetched = Fetched { records, high_watermark, log_start_offset: 0, diverging: None, purged_end: Some(0) };
-        c.replica(2).on_fetched_with_report(&asked, &fetched, None, now).unwrap()
+        let compaction = Some(ottla_storage::log::CompactionReport::unknown_below(0, asked.leader_epoch));
+        let fetched = Fetched { records, high_watermark, log_start_offset: 0, diverging: None, compaction };
+        c.replica(2).on_fetched(&asked, &fetched, now).unwrap()
     }
 
     let mut c = cluster();

@@ -43,8 +43,8 @@ pub struct Fetched {
     pub log_start_offset: i64,
     /// The leader's end offset of the last common epoch, if the logs diverge.
     pub diverging: Option<OffsetAndEpoch>,
-    /// The leader's [`LogSnapshot::purged_end`](ottla_storage::log::LogSnapshot::purged_end), if it sends that.
-    pub purged_end: Option<i64>,
+    /// What the leader's compaction has removed. Kafka reports nothing.
+    pub compaction: Option<CompactionReport>,
 }
 
 impl Fetched {
@@ -117,21 +117,13 @@ impl<P, F: FetchWait> Partition<P, F> {
         })
     }
 
-    /// Applies the leader's response to a fetch from `asked`, with the report that the leader has sent, if any.
-    pub fn on_fetched_with_report(
-        &mut self,
-        asked: &FetchPosition,
-        fetched: &Fetched,
-        report: Option<CompactionReport>,
-        now: Now,
-    ) -> Result<Follow, FollowError> {
+    /// Applies the leader's response to a fetch from `asked`.
+    pub fn on_fetched(&mut self, asked: &FetchPosition, fetched: &Fetched, now: Now) -> Result<Follow, FollowError> {
         let previous_response = self.note_response(now);
         if self.fetch_position() != Some(*asked) {
             return Ok(Follow::On);
         }
-        // Kafka reports nothing, and the `purged_end` of an earlier release is only an upper bound.
-        let source = report
-            .unwrap_or(CompactionReport::unknown_below(fetched.purged_end.unwrap_or(i64::MAX), asked.leader_epoch));
+        let source = fetched.compaction.unwrap_or(CompactionReport::unknown_below(i64::MAX, asked.leader_epoch));
         if self.repair_offset().is_some() {
             if !self.continues_full_copy(asked, fetched, source) {
                 return Ok(Follow::On);
@@ -154,7 +146,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         let is_caught_up = self.log.config().compact && asked.fetch_offset >= fetched.high_watermark;
         if let Some(previous) = previous_response.filter(|_| is_caught_up) {
             // This response may have been delayed, but its request was sent after the previous one arrived.
-            self.log.set_caught_up(report.is_none().then_some(previous.wall_ms));
+            self.log.set_caught_up(fetched.compaction.is_none().then_some(previous.wall_ms));
         }
         self.repair.is_end_confirmed = true;
         self.refuses_truncation = false;

@@ -369,8 +369,8 @@ impl LeaderState {
         self.proposed.as_ref().is_some_and(|isr| !isr.contains(&local_id))
     }
 
-    /// Records that the controller rejected the handover. Either it does not support handovers (Apache Kafka or an
-    /// older Ottla), or no follower can lead.
+    /// Records that the controller rejected the handover. Either it does not support handovers (Apache Kafka), or
+    /// no follower can lead.
     pub fn on_handover_rejected(&mut self) {
         self.proposed = None;
         self.is_handover_rejected = true;

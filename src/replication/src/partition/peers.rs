@@ -31,7 +31,7 @@ impl Peers {
         Peers { active: ArcSwap::default(), lag_ms_max, controller_compares_logs: AtomicBool::new(true) }
     }
 
-    /// Whether the active controller acts on log reports. Those of Apache Kafka and of earlier releases do not.
+    /// Whether the active controller acts on log reports. Those of Apache Kafka do not.
     pub fn controller_compares_logs(&self) -> bool {
         self.controller_compares_logs.load(Ordering::Relaxed)
     }

@@ -109,8 +109,8 @@ impl<P, F: FetchWait> Partition<P, F> {
             // Drop the patch: the disk may need its space.
             return Err(error.into());
         }
-        // The patch did not advance, so treat the leader's batch as corrupt. Kafka and earlier releases send batches
-        // unchecked, and a corrupt epoch or length causes no error above.
+        // The patch did not advance, so treat the leader's batch as corrupt. Kafka sends batches unchecked, and a
+        // corrupt epoch or length causes no error above.
         self.repair.patch = Some(patch);
         self.on_leader_damaged(asked, None, now)
     }

@@ -100,8 +100,8 @@ impl Replica {
                 let plan = log.read(asked.fetch_offset, bytes_max, lost.map_or(END, |lost| lost.start), true);
                 let records = plan.and_then(|plan| plan.read_all().map_err(ReadError::from))?;
                 let fetched =
-                    Fetched { purged_end: None, records, high_watermark: END, log_start_offset: 0, diverging: None };
-                self.partition.on_fetched_with_report(&asked, &fetched, None, now)?
+                    Fetched { compaction: None, records, high_watermark: END, log_start_offset: 0, diverging: None };
+                self.partition.on_fetched(&asked, &fetched, now)?
             }
         };
         if follow == Follow::Repair {
@@ -283,7 +283,7 @@ fn corrupt_responses(offset: i64) -> [(usize, Fetched); 4] {
         (
             byte,
             Fetched {
-                purged_end: None,
+                compaction: None,
                 records: records.into(),
                 high_watermark: END + 2,
                 log_start_offset: 0,
@@ -299,14 +299,11 @@ fn repair_skips_a_batch_that_keeps_arriving_corrupt() {
         let mut follower = Replica::new(10, false);
         follower.partition.log_mut().note_lost(10..20);
         let asked = follower.partition.fetch_position().unwrap();
-        follower
-            .partition
-            .on_fetched_with_report(&asked, &Fetched { records: Bytes::new(), ..fetched }, None, NOW)
-            .unwrap();
+        follower.partition.on_fetched(&asked, &Fetched { records: Bytes::new(), ..fetched }, NOW).unwrap();
         for hours in 0..3 {
             let Some(asked) = follower.partition.fetch_position().filter(|it| it.fetch_offset == 10) else { break };
             let now = Now { mono_ms: NOW.mono_ms + hours * 3_600_000, ..NOW };
-            follower.partition.on_fetched_with_report(&asked, &fetched, None, now).unwrap();
+            follower.partition.on_fetched(&asked, &fetched, now).unwrap();
             assert!(hours > 0 || follower.partition.is_repairing(), "byte {byte} is given up at once");
         }
         assert!(!follower.partition.is_repairing(), "byte {byte}");
@@ -319,13 +316,13 @@ fn follower_backs_off_if_a_batch_keeps_arriving_corrupt() {
         let mut follower = Replica::new(10, false);
         for round in 0..5 {
             let asked = follower.partition.fetch_position().unwrap();
-            drop(follower.partition.on_fetched_with_report(&asked, &fetched, None, NOW));
+            drop(follower.partition.on_fetched(&asked, &fetched, NOW));
             let obstacle = fetcher::Obstacle::after_news(&asked, follower.partition.fetch_position());
             assert!(round == 0 || obstacle == Some(fetcher::Obstacle::NoProgress(END)), "byte {byte}, round {round}");
         }
         fetched.records = [batch(END), batch(END + 1)].concat().into();
         let asked = follower.partition.fetch_position().unwrap();
-        follower.partition.on_fetched_with_report(&asked, &fetched, None, NOW).unwrap();
+        follower.partition.on_fetched(&asked, &fetched, NOW).unwrap();
         assert_eq!(follower.partition.log().log_end_offset(), END + 2, "byte {byte}");
     }
 }
@@ -336,13 +333,13 @@ fn follower_accepts_a_gap_after_fetching_it_twice() {
     for end in [END, END + 6] {
         let asked = follower.partition.fetch_position().unwrap();
         let fetched = Fetched {
-            purged_end: None,
+            compaction: None,
             records: batch(END + 5),
             high_watermark: END + 6,
             log_start_offset: 0,
             diverging: None,
         };
-        assert_eq!(follower.partition.on_fetched_with_report(&asked, &fetched, None, NOW).unwrap(), Follow::On);
+        assert_eq!(follower.partition.on_fetched(&asked, &fetched, NOW).unwrap(), Follow::On);
         assert_eq!(follower.partition.log().log_end_offset(), end);
     }
 }
@@ -361,10 +358,10 @@ fn batch_with_an_impossible_offset_is_accepted_only_if_the_next_batch_corrects_i
     for (batches, end) in cases {
         let (mut follower, records) = (Replica::new(100, false), batches.concat().into());
         let fetched =
-            Fetched { records, high_watermark: END + 4, log_start_offset: 0, diverging: None, purged_end: None };
+            Fetched { records, high_watermark: END + 4, log_start_offset: 0, diverging: None, compaction: None };
         let mut asked = follower.partition.fetch_position().unwrap();
         for _ in 0..5 {
-            follower.partition.on_fetched_with_report(&asked, &fetched, None, NOW).unwrap();
+            follower.partition.on_fetched(&asked, &fetched, NOW).unwrap();
             asked = follower.partition.fetch_position().filter(|it| it.fetch_offset == END).unwrap_or(asked);
         }
         let taken = follower.partition.view().log.read(END, 1 << 20, i64::MAX, true).unwrap().read_all().unwrap();
@@ -415,8 +412,8 @@ fn committed_records_are_saved_and_truncated_only_if_the_leader_committed_others
     let diverging = Some(OffsetAndEpoch { offset: 25, epoch: 0 });
     let mut respond = |high_watermark| {
         let fetched =
-            Fetched { purged_end: None, records: Bytes::new(), high_watermark, log_start_offset: 0, diverging };
-        follower.partition.on_fetched_with_report(&asked, &fetched, None, NOW).unwrap()
+            Fetched { compaction: None, records: Bytes::new(), high_watermark, log_start_offset: 0, diverging };
+        follower.partition.on_fetched(&asked, &fetched, NOW).unwrap()
     };
     assert_eq!((respond(25), respond(26)), (Follow::Wait, Follow::Truncate(25)));
     follower.partition.truncate(&asked, 25, NOW).unwrap();

@@ -156,10 +156,9 @@ impl Cluster {
             high_watermark: view.log.high_watermark,
             log_start_offset: view.log.log_start_offset,
             diverging,
-            purged_end: view.purged_end().filter(|_| !self.is_leader_silent),
+            compaction: view.compaction_report().filter(|_| !self.is_leader_silent),
         };
-        let report = view.compaction_report().filter(|_| !self.is_leader_silent);
-        let follow = self.replica(follower).on_fetched_with_report(&asked, &fetched, report, now).unwrap();
+        let follow = self.replica(follower).on_fetched(&asked, &fetched, now).unwrap();
         let follower = self.replica(follower);
         match follow {
             Follow::Truncate(offset) => follower.truncate(&asked, offset, now).unwrap(),
@@ -344,11 +343,12 @@ fn diverged_in_a_compaction_gap() -> Cluster {
     c.elect(2, &[2], &[2, 3]);
     c.produce(2, &["compacted away", "b"]);
     let records = c.replica(2).view().log.read(2, 1 << 20, 3, true).unwrap().read_all().unwrap();
-    let compacted = Fetched { purged_end: Some(0), records, high_watermark: 3, log_start_offset: 0, diverging: None };
+    let compaction = Some(ottla_storage::log::CompactionReport::unknown_below(0, c.epoch));
+    let compacted = Fetched { compaction, records, high_watermark: 3, log_start_offset: 0, diverging: None };
     // A batch after a gap is accepted when it is fetched a second time.
     for _ in 0..2 {
         let (asked, now) = (c.replica(3).fetch_position().unwrap(), c.now);
-        assert_eq!(c.replica(3).on_fetched_with_report(&asked, &compacted, None, now).unwrap(), Follow::On);
+        assert_eq!(c.replica(3).on_fetched(&asked, &compacted, now).unwrap(), Follow::On);
     }
     c.elect(3, &[3], &[1, 3]);
     assert_eq!([1, 3].map(|id| marks(&mut c, id)), [(1, 2), (3, 3)]);
@@ -372,8 +372,8 @@ fn a_follower_does_not_truncate_the_same_records_twice_for_one_leader() {
         let (asked, now) = (c.replica(2).fetch_position().unwrap(), c.now);
         let diverging = Some(OffsetAndEpoch { epoch: 0, offset: 1 });
         let fetched =
-            Fetched { records: Bytes::new(), high_watermark: 0, log_start_offset: 0, diverging, purged_end: None };
-        (asked, c.replica(2).on_fetched_with_report(&asked, &fetched, None, now).unwrap())
+            Fetched { records: Bytes::new(), high_watermark: 0, log_start_offset: 0, diverging, compaction: None };
+        (asked, c.replica(2).on_fetched(&asked, &fetched, now).unwrap())
     };
     c.fetch(2);
     let (asked, follow) = reject(&mut c);
@@ -389,8 +389,8 @@ fn empty_response_commits_nothing_that_may_be_in_a_compaction_gap() {
     let mut c = diverged_in_a_compaction_gap();
     let (asked, now) = (c.replica(1).fetch_position().unwrap(), c.now);
     let throttled =
-        Fetched { purged_end: None, records: Bytes::new(), high_watermark: 3, log_start_offset: 0, diverging: None };
-    assert_eq!(c.replica(1).on_fetched_with_report(&asked, &throttled, None, now).unwrap(), Follow::On);
+        Fetched { compaction: None, records: Bytes::new(), high_watermark: 3, log_start_offset: 0, diverging: None };
+    assert_eq!(c.replica(1).on_fetched(&asked, &throttled, now).unwrap(), Follow::On);
     assert_eq!(marks(&mut c, 1), (1, 2));
 }
 
@@ -583,8 +583,8 @@ fn response_to_a_stale_fetch_is_ignored() {
     let diverging = Some(OffsetAndEpoch { epoch: 0, offset: 0 });
     for diverging in [None, diverging] {
         let late =
-            Fetched { purged_end: None, records: records.clone(), high_watermark: 1, log_start_offset: 0, diverging };
-        assert_eq!(c.replica(2).on_fetched_with_report(&asked, &late, None, now).unwrap(), Follow::On);
+            Fetched { compaction: None, records: records.clone(), high_watermark: 1, log_start_offset: 0, diverging };
+        assert_eq!(c.replica(2).on_fetched(&asked, &late, now).unwrap(), Follow::On);
     }
     assert_eq!(marks(&mut c, 2), (0, 0));
 }

@@ -24,8 +24,8 @@ impl PartitionView {
         Ok(())
     }
 
-    /// Returns the high watermark to send to a follower at `fetch_offset`. A higher one may make a follower of an
-    /// earlier release truncate and refetch a compacted log, which must not happen while it holds offsets that are lost
+    /// Returns the high watermark to send to a follower at `fetch_offset`. A higher one makes the follower of a
+    /// compacted log check its tail and perhaps truncate it, which must not happen while it holds offsets that are lost
     /// here.
     pub fn high_watermark_for(&self, fetch_offset: i64) -> i64 {
         let high_watermark = self.log.high_watermark;
@@ -40,11 +40,6 @@ impl PartitionView {
     /// compacted still reports those that were removed.
     pub fn compaction_report(&self) -> Option<CompactionReport> {
         Some(self.log.compaction).filter(|report| self.is_compacted || report.purged_end > 0)
-    }
-
-    /// Returns the offset below which tombstones or markers may have been removed, for followers of earlier releases.
-    pub fn purged_end(&self) -> Option<i64> {
-        self.is_compacted.then_some(self.log.purged_end)
     }
 
     /// Returns this log's end of the reader's last epoch, if the two logs diverge (KIP-595).

@@ -1,5 +1,5 @@
 //! The tagged field in which replicas tell each other what DeleteRecords has removed. It is at the top level of a Fetch
-//! request or response. Kafka and earlier releases skip it.
+//! request or response. Kafka skips it.
 //!
 //! The value is a sequence of entries, each with a topic id, a partition, an end offset and a leader epoch.
 

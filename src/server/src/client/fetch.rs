@@ -299,7 +299,7 @@ mod tests {
                 diverging: None,
                 leader: None,
                 snapshot: None,
-                purged_end: None,
+                compaction: None,
                 records: Bytes::from_static(b"a batch"),
             };
             assert!(session.answered(&Response { partitions: vec![served], ..Response::default() }));

@@ -22,7 +22,7 @@ const VERSION: i16 = 17;
 /// The encoded size of a request's fixed fields, and of each topic or partition in it, rounded up.
 const ENTRY_BYTES: usize = 64;
 
-/// The tagged field of a partition that holds its [`CompactionReport`]. Kafka and earlier releases skip it.
+/// The tagged field of a partition that holds its [`CompactionReport`]. Kafka skips it.
 pub(crate) const COMPACTION_TAG: u32 = own_tag::TAG + 2;
 
 /// A partition by its topic's id.
@@ -81,8 +81,8 @@ pub struct FetchedPartition {
     pub leader: Option<(i32, i32)>,
     /// The snapshot to read first: the metadata log does not go back as far.
     pub snapshot: Option<SnapshotId>,
-    /// The end offset of the tombstones and markers that the leader's compaction has removed. Only Ottla sends it.
-    pub purged_end: Option<i64>,
+    /// Only an Ottla leader sends it, and only to its followers.
+    pub compaction: Option<CompactionReport>,
     /// Slices of the frame.
     pub records: Bytes,
 }
@@ -97,32 +97,20 @@ pub struct Response {
     pub partitions: Vec<FetchedPartition>,
     /// Id, host and port of the leaders that are named.
     pub endpoints: Vec<(i32, String, i32)>,
-}
-
-/// The tagged fields that only an Ottla leader sends to its followers.
-#[derive(Debug, Default)]
-pub(crate) struct OwnFields {
-    /// The value of the [`deleted_prefixes`] field.
+    /// The value of the [`deleted_prefixes`] field, which only an Ottla leader sends.
     pub deletions: Bytes,
-    /// The reports of the partitions that have one, in the leader's order.
-    pub compaction: Vec<(Key, CompactionReport)>,
 }
 
 impl Response {
     /// Reads the body of version 17.
     pub fn decode(body: &Bytes) -> Result<Response, WireError> {
-        Ok(Response::decode_with_own_fields(body)?.0)
-    }
-
-    pub(crate) fn decode_with_own_fields(body: &Bytes) -> Result<(Response, OwnFields), WireError> {
         let r = &mut Reader::new(body);
-        let mut own = OwnFields::default();
         let _throttle_ms = r.get_i32()?;
         let mut response = Response { error: r.get_i16()?, session_id: r.get_i32()?, ..Response::default() };
         for _ in 0..r.get_len(FLEXIBLE)?.unwrap_or(0) {
             let topic = r.get_uuid()?;
             for _ in 0..r.get_len(FLEXIBLE)?.unwrap_or(0) {
-                response.partitions.push(partition(body, topic, r, &mut own)?);
+                response.partitions.push(partition(body, topic, r)?);
             }
             r.skip_tags()?;
         }
@@ -131,11 +119,11 @@ impl Response {
             let value = r.take(size as usize)?;
             match tag {
                 0 => response.endpoints = Reader::new(value).get_vec(FLEXIBLE, endpoint)?,
-                deleted_prefixes::TAG => own.deletions = body.slice_ref(value),
+                deleted_prefixes::TAG => response.deletions = body.slice_ref(value),
                 _ => {}
             }
         }
-        Ok((response, own))
+        Ok(response)
     }
 }
 
@@ -145,12 +133,7 @@ fn endpoint(r: &mut Reader<'_>) -> Result<(i32, String, i32), WireError> {
     r.skip_tags().map(|()| endpoint)
 }
 
-fn partition(
-    body: &Bytes,
-    topic: Uuid,
-    r: &mut Reader<'_>,
-    own: &mut OwnFields,
-) -> Result<FetchedPartition, WireError> {
+fn partition(body: &Bytes, topic: Uuid, r: &mut Reader<'_>) -> Result<FetchedPartition, WireError> {
     let index = r.get_i32()?;
     let error = r.get_i16()?;
     let high_watermark = r.get_i64()?;
@@ -166,24 +149,19 @@ fn partition(
     let mut diverging = None;
     let mut leader = None;
     let mut snapshot = None;
-    let mut purged_end = None;
+    let mut compaction = None;
     r.get_tags(|tag, r| {
         match tag {
             0 => diverging = Some(OffsetAndEpoch { epoch: r.get_i32()?, offset: r.get_i64()? }),
             1 => leader = Some((r.get_i32()?, r.get_i32()?)),
             2 => snapshot = Some(SnapshotId { end_offset: r.get_i64()?, epoch: r.get_i32()? }),
-            own_tag::TAG => {
-                purged_end = Some(r.get_i64()?);
-                return Ok(true);
-            }
             COMPACTION_TAG => {
-                let report = CompactionReport {
+                compaction = Some(CompactionReport {
                     purged_end: r.get_i64()?,
                     unknown_end: r.get_i64()?,
                     cleaned_end: r.get_i64()?,
                     unclean_epoch: r.get_i32()?,
-                };
-                own.compaction.push(((topic, index), report));
+                });
             }
             _ => return Ok(false),
         }
@@ -197,7 +175,7 @@ fn partition(
         diverging,
         leader,
         snapshot,
-        purged_end,
+        compaction,
         records,
     })
 }
@@ -240,14 +218,20 @@ mod tests {
             high_watermark: 10,
             log_start_offset: 2,
             diverging: Some(OffsetAndEpoch { offset: 8, epoch: 3 }),
-            purged_end: None,
+            compaction: None,
             leader: Some((1, -1)),
             snapshot: Some(SnapshotId { end_offset: 6, epoch: 2 }),
             records: Bytes::from_static(b"records"),
         };
         assert_eq!(
             read,
-            Response { error: 0, session_id: 5, partitions: vec![expected], endpoints: vec![(1, "h".to_owned(), 9)] }
+            Response {
+                error: 0,
+                session_id: 5,
+                partitions: vec![expected],
+                endpoints: vec![(1, "h".to_owned(), 9)],
+                deletions: Bytes::new()
+            }
         );
         for len in 0..body.len() {
             assert!(Response::decode(&body.slice(..len)).is_err(), "{len}");

@@ -25,9 +25,6 @@ pub struct MetadataCache {
     lease: ArcSwapOption<(u64, Instant)>,
 }
 
-// Released programs may rely on this trait, which the `watcher` field would remove. A panic ends the node anyway.
-impl std::panic::UnwindSafe for MetadataCache {}
-
 type OnCommit = dyn Fn(&MetadataImage, &Changes) + Send + Sync;
 
 struct Watcher(Box<OnCommit>);

@@ -39,8 +39,6 @@ pub enum ControllerKind {
     Kafka(Arc<[ApiVersion]>),
     /// Ottla. `has_same_authorizer`: it would allow a client exactly what this node allows.
     Ottla { has_same_authorizer: bool },
-    /// An older Ottla release that has no [`OwnFields`] and accepts [`PEER`] only ([`crate::earlier_releases`]).
-    EarlierOttla,
 }
 
 #[derive(Debug)]
@@ -158,7 +156,8 @@ impl Channel {
             _ if response.error_code != 0 => return Err(io::ErrorKind::InvalidData.into()),
             Some(response_fields) => ControllerKind::Ottla { has_same_authorizer: response_fields.has_same_authorizer },
             None if diagnosis::is_kafka(&response) => ControllerKind::Kafka(response.api_keys.into()),
-            None => ControllerKind::EarlierOttla,
+            // Probably a broker's listener. The dialer finds out, and reports it.
+            None => return Err(io::ErrorKind::InvalidData.into()),
         })
     }
 

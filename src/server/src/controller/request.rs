@@ -7,8 +7,7 @@
 //! | a topic that the broker creates | CreateTopics, in an Envelope for a client | `PEER` |
 //! | everything else | rejected | `PEER` |
 //!
-//! Topic creations go to an Ottla controller by `PEER` because its brokers need no permission but CLUSTER_ACTION. For
-//! older Ottla controllers see [`crate::earlier_releases`].
+//! Topic creations go to an Ottla controller by `PEER` because its brokers need no permission but CLUSTER_ACTION.
 //!
 //! Runs in the caller's task. `handle` chooses the controller.
 
@@ -85,7 +84,6 @@ impl ControllerRequest<'_> {
         let is_kafka = matches!(link.kind, ControllerKind::Kafka(_));
         let accepts_envelopes = is_kafka || link.kind == ControllerKind::Ottla { has_same_authorizer: true };
         match self {
-            _ if link.kind == ControllerKind::EarlierOttla => self.send_as_question(channel, link, deadline).await,
             Self::Forward { sender, body, is_for_kafka_only }
                 if is_kafka || accepts_envelopes && !is_for_kafka_only =>
             {
@@ -103,13 +101,11 @@ impl ControllerRequest<'_> {
             Self::Decide(request, sender) if is_kafka => decide(link, request, sender, deadline).await,
             Self::LastCommitted if is_kafka => high_watermark(link, channel.cluster_id(), epoch, deadline).await,
             Self::Peer(_) if is_kafka => Ok(unsupported_by_kafka()),
-            _ => self.send_as_question(channel, link, deadline).await,
+            _ => match self.question() {
+                Some(question) => channel.ask_on(link, &question, deadline).await.map(Outcome::of),
+                None => Ok(Outcome::NotForwarded),
+            },
         }
-    }
-
-    async fn send_as_question(self, channel: &Channel, link: &mut Link, deadline: Instant) -> io::Result<Outcome> {
-        let Some(question) = self.question() else { return Ok(Outcome::NotForwarded) };
-        channel.ask_on(link, &question, deadline).await.map(Outcome::of)
     }
 }
 

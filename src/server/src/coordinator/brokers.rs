@@ -3,7 +3,6 @@
 //! Invariant: a request is cancelled when its broker is fenced, and is not sent afterwards.
 
 use super::shards::Host;
-use crate::earlier_releases::{ApiSupport, BrokerVersions};
 use crate::time::{self, Instant};
 use bytes::Bytes;
 use ottla_base::config::{BrokerConfig, keys};
@@ -11,10 +10,8 @@ use ottla_base::errors::KafkaError;
 use ottla_base::sync::Mutex;
 use ottla_client::connection::left_until;
 use ottla_client::{Node, Request, Session};
-use ottla_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -149,22 +146,5 @@ impl Brokers {
     async fn is_gone(&self, broker: i32, epoch: i64) {
         let mut applied = self.host.metadata.subscribe();
         while self.epoch_if_alive(broker) == Some(epoch) && applied.changed().await.is_ok() {}
-    }
-}
-
-impl ApiSupport {
-    pub fn new(config: &BrokerConfig, host: &Host) -> ApiSupport {
-        let brokers = Brokers::new(config, host, format!("broker-{}-versions", config.node_id));
-        ApiSupport::over(config.node_id, Box::new(brokers), host.waits.api_versions)
-    }
-}
-
-impl BrokerVersions for Brokers {
-    fn alive(&self) -> Vec<i32> {
-        self.host.metadata.image_full().alive_brokers().map(|broker| broker.id).collect()
-    }
-
-    fn api_versions(&self, broker: i32) -> Pin<Box<dyn Future<Output = Option<ApiVersionsResponse>> + Send + '_>> {
-        Box::pin(async move { self.ask(broker, &ApiVersionsRequest::default(), 0..=0).await.ok() })
     }
 }

@@ -19,7 +19,6 @@ pub mod share_states;
 pub mod transactions;
 mod verification;
 
-pub use crate::earlier_releases::{ApiSupport, Unsupported};
 pub use brokers::Brokers;
 pub use groups::GroupCoordinators;
 pub use schemas::Schemas;

@@ -671,7 +671,7 @@ impl<K: Kind> Shards<K> {
         }
         let origin = AppendOrigin::Coordinator;
         let end = K::HAS_OTHER_WRITERS.then(|| handle.end_offset.load(Ordering::Relaxed));
-        match replica.append_now_at(end, |token| PartitionAppend {
+        match replica.append_now(end, |token| PartitionAppend {
             batches: [batch].into(),
             origin,
             txn,

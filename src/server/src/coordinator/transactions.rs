@@ -14,7 +14,6 @@ use super::shards::{Kind, LogUse, Shards, Submitted};
 use super::{GroupCoordinators, VERIFIER_CLIENT_ID};
 use crate::controller::ControllerHandle;
 use crate::controller::producer_ids::ProducerIds;
-use crate::earlier_releases::{ApiSupport, Unsupported};
 use crate::replica::ReplicaManager;
 use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::errors::KafkaError;
@@ -22,14 +21,13 @@ use ottla_base::ids::TRANSACTION_STATE_TOPIC;
 use ottla_base::java;
 use ottla_base::rng::Rng;
 use ottla_base::strict::Strictness;
-use ottla_client::{Request, StrBytes, text};
+use ottla_client::{StrBytes, text};
 use ottla_coordinator::runtime::STEPS_LARGE;
 use ottla_coordinator::transaction::api::{Call, Operation, TopicPartition, TransactionRequest, TransactionResponse};
 use ottla_coordinator::transaction::{Transaction, TransactionConfig, TransactionCoordinator, TransactionState};
 use ottla_diagnostics::activity::Recorder;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::notes::Note;
-use ottla_protocol::messages::WriteTxnMarkersRequest;
 use ottla_record::compression::Compression;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -55,7 +53,6 @@ pub struct Transactions {
     pub(super) activity: OnceLock<Arc<Recorder>>,
     controller: Arc<ControllerHandle>,
     producer_ids: ProducerIds,
-    api_support: Arc<ApiSupport>,
 }
 
 #[derive(Debug)]
@@ -98,7 +95,6 @@ impl Transactions {
         groups: Arc<GroupCoordinators>,
         replicas: Arc<ReplicaManager>,
         controller: Arc<ControllerHandle>,
-        api_support: Arc<ApiSupport>,
         rng: Rng,
     ) -> Arc<Transactions> {
         let node_id = config.node_id;
@@ -132,7 +128,6 @@ impl Transactions {
             add_backoff: (Duration::from_millis(backoff_ms), Duration::from_millis(markers_wait_ms)),
             controller,
             producer_ids: ProducerIds::new(node_id),
-            api_support,
             shards: Shards::of(
                 TransactionKind { config: settings, strictness, owner: Weak::clone(owner) },
                 host,
@@ -150,29 +145,6 @@ impl Transactions {
     /// Returns an unused id, for a producer with or without transactions.
     pub async fn new_producer_id(&self) -> Result<i64, KafkaError> {
         self.producer_ids.next(&self.controller).await
-    }
-
-    /// Fails while a live broker does not support transactions. TRANSACTIONAL_ID_AUTHORIZATION_FAILED is the one code
-    /// that every client treats as fatal.
-    pub async fn check_served(&self) -> Result<(), KafkaError> {
-        match self.api_support.check(WriteTxnMarkersRequest::KEY).await {
-            Err(Unsupported::Lacking(broker)) => {
-                tracing::warn!(
-                    "Transactions are rejected, because broker {broker} runs a release that does not support them. \
-                     Transactional producers get TRANSACTIONAL_ID_AUTHORIZATION_FAILED. Upgrade that broker."
-                );
-                return Err(KafkaError::TransactionalIdAuthorizationFailed);
-            }
-            Err(Unsupported::Unknown)
-                if self.shards.host.metadata.image_full().topic(TRANSACTION_STATE_TOPIC).is_none() =>
-            {
-                return Err(KafkaError::CoordinatorNotAvailable);
-            }
-            // Where transactions are in use, a broker that has just died does not stop them.
-            Err(Unsupported::Unknown) => self.api_support.assume_supported(WriteTxnMarkersRequest::KEY),
-            Ok(()) => {}
-        }
-        Ok(())
     }
 
     /// Carries out an operation, if this node coordinates `id`.

@@ -28,8 +28,6 @@ pub struct Waits {
     /// The wait for the markers of the previous transaction, unless `add.partitions.to.txn.retry.backoff.max.ms` allows
     /// more.
     pub markers_min: Duration,
-    /// The wait for another broker's response to ApiVersions.
-    pub api_versions: Duration,
     /// The wait for another broker's response to the web UI or a test control. A frozen broker is fenced only later.
     pub admin_request: Duration,
     /// The wait for the schema registry, in a Produce or the web UI. The five requests that a producer has in flight
@@ -61,7 +59,6 @@ impl Waits {
             metadata_apply: ms(5_000),
             coordinator_load: ms(2_000),
             markers_min: ms(0),
-            api_versions: ms(2_000),
             admin_request: ms(5_000),
             schema_lookup: ms(3_000),
             schema_write: ms(5_000),

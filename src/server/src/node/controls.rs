@@ -44,9 +44,6 @@ pub struct Controls {
     held_until: watch::Sender<Option<Instant>>,
 }
 
-// Released programs may rely on this trait, which the `races` field would remove. A panic ends the node anyway.
-impl std::panic::UnwindSafe for Controls {}
-
 /// The maximum number of remembered rejected batches. Producers that never retry would otherwise grow the map forever.
 const REFUSED_MAX: usize = 10_000;
 

@@ -143,7 +143,7 @@ impl Node {
 
     /// Returns where to read the records of `log`, a view of `replica`, from `offset` on: locally or from remote
     /// storage. `max_bytes` is the reader's fetch size. Fails if remote records cannot be loaded within the memory limit.
-    pub(crate) fn try_source(
+    pub(crate) fn source(
         &self,
         replica: &Arc<Replica>,
         log: &LogSnapshot,
@@ -153,7 +153,7 @@ impl Node {
     ) -> Result<Source, KafkaError> {
         match &self.remote {
             Some(remote) if log.is_remote(offset) => {
-                remote.try_source(replica, log, offset, max_bytes as usize, is_committed)
+                remote.source(replica, log, offset, max_bytes as usize, is_committed)
             }
             _ => Ok(Source::Local(offset)),
         }

@@ -17,12 +17,10 @@ use ottla_base::config::keys;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC, is_internal_topic};
 use ottla_base::sync::Mutex;
-use ottla_client::Request as _;
 use ottla_controller::topics::validate_topic_name;
 use ottla_diagnostics::Cause;
 use ottla_metadata::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_net::task::boxed;
-use ottla_protocol::messages::WriteShareGroupStateRequest;
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -149,12 +147,9 @@ impl Node {
         }
         let topic = match name {
             CONSUMER_OFFSETS_TOPIC => self.offsets_topic(),
-            TRANSACTION_STATE_TOPIC if self.transactions.check_served().await.is_ok() => self.transactions_topic(),
-            SHARE_GROUP_STATE_TOPIC if self.api_support.check(WriteShareGroupStateRequest::KEY).await.is_ok() => {
-                self.share_state_topic()
-            }
+            TRANSACTION_STATE_TOPIC => self.transactions_topic(),
+            SHARE_GROUP_STATE_TOPIC => self.share_state_topic(),
             ottla_registry::TOPIC => self.schemas_topic(),
-            // Do not create a topic whose coordinator some broker does not support.
             _ => return Err(KafkaError::UnknownTopicOrPartition),
         };
         let Attempt { deadline, mut result } = {

@@ -65,7 +65,7 @@ impl RemoteLogManager {
 
     /// Finds the records at `offset` of `log`, a view of `replica`, for a reader that takes `max_bytes` at a time.
     /// Fails if they cannot be loaded within the memory limit.
-    pub(crate) fn try_source(
+    pub(crate) fn source(
         self: &Arc<Self>,
         replica: &Arc<Replica>,
         log: &LogSnapshot,
@@ -103,11 +103,11 @@ impl RemoteLogManager {
         Ok(Source::Local(offset))
     }
 
-    /// As `try_source`, but waits for the store up to `deadline`.
+    /// As `source`, but waits for the store up to `deadline`.
     pub async fn source_by(self: &Arc<Self>, replica: &Arc<Replica>, offset: i64, deadline: Instant) -> Source {
         let mut loads = self.loads();
         loop {
-            match self.try_source(replica, &replica.view().log, offset, 0, false) {
+            match self.source(replica, &replica.view().log, offset, 0, false) {
                 Ok(Source::Pending) if Instant::now() < deadline => loads.next().await,
                 source => return source.unwrap_or(Source::Pending),
             }

@@ -99,7 +99,7 @@ pub struct CleanerState {
 impl CleanerState {
     /// Creates the state. `offsets` has the checkpoints of all directories, without deleted partitions. The files of
     /// the directories in `unwritten` may still list deleted ones.
-    pub(crate) fn from_checkpoints(
+    pub(crate) fn new(
         config: &BrokerConfig,
         offsets: BTreeMap<(String, i32), Cleaned>,
         unwritten: Vec<bool>,

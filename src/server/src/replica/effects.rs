@@ -96,8 +96,6 @@ pub struct EffectRunner {
     pub producer_bound: Arc<ProducerBound>,
     pub metrics: Arc<Metrics>,
     replicated: OnceLock<ReplicationListener>,
-    /// The queue of `take_replicated`. It is created on demand, so that a node with a listener never takes its lock.
-    pub(crate) replicated_queue: OnceLock<Latest<()>>,
 }
 
 struct ReplicationListener(Arc<dyn Fn(Key) + Send + Sync>);
@@ -179,7 +177,6 @@ impl EffectRunner {
             producer_bound: Arc::default(),
             metrics,
             replicated: OnceLock::new(),
-            replicated_queue: OnceLock::new(),
         })
     }
 
@@ -350,9 +347,6 @@ impl EffectRunner {
         // Use a separate task: the caller holds the partition's lock, and one busy shard must not delay the others.
         if let Some(listener) = self.replicated.get().map(|it| Arc::clone(&it.0)) {
             self.runtime.spawn(async move { listener(key) });
-        }
-        if self.replicated.get().is_none() || self.replicated_queue.get().is_some() {
-            self.replicated_queue.get_or_init(Latest::default).add(key, ());
         }
     }
 

@@ -173,7 +173,7 @@ impl ReplicaManager {
         let cleaned = found.logs.iter().filter_map(|(name, log)| {
             Some((name.clone(), Cleaned { directory: log.directory, offset: *found.cleaned.get(name)? }))
         });
-        let cleaner = CleanerState::from_checkpoints(&parts.config, cleaned.collect(), uncleaned);
+        let cleaner = CleanerState::new(&parts.config, cleaned.collect(), uncleaned);
         let delay_ms = u64::try_from(parts.config.topic_settings.file_delete_delay_ms).unwrap_or(0);
         found.deleted.into_iter().for_each(|path| parts.effects.remove_dir_later(path, delay_ms));
         let lag_ms_max = parts.config.values.of(keys::REPLICA_LAG_TIME_MAX_MS);

@@ -34,8 +34,8 @@ use ottla_replication::presence::Presence;
 use ottla_storage::log::moving::MoveError;
 use ottla_storage::log::repair::Replacement;
 use ottla_storage::log::{
-    AppendError, AppendInfo, AppendOrigin, CompactionReport, EpochCache, FlushToken, Log, LogEffect, LogError,
-    LogSnapshot, OffsetAndEpoch, Producer, StorageError, TxnCheck,
+    AppendError, AppendInfo, AppendOrigin, EpochCache, FlushToken, Log, LogEffect, LogError, LogSnapshot,
+    OffsetAndEpoch, Producer, StorageError, TxnCheck,
 };
 use ottla_storage::log_dirs::space::may_use_margin;
 use smallvec::SmallVec;
@@ -580,7 +580,7 @@ impl Replica {
 
     /// Appends on behalf of this node and waits for the owner, not for replication. The result is the append's own; the
     /// second value is the high watermark after it. Fails with a leadership error if the log does not end at `end`.
-    pub fn append_now_at(
+    pub fn append_now(
         &self,
         end: Option<i64>,
         work: impl FnOnce(ProduceToken) -> PartitionAppend<ProduceToken>,
@@ -730,16 +730,6 @@ impl Replica {
 
     /// Applies the leader's response to a fetch from `asked`.
     pub fn on_fetched(&self, asked: &FetchPosition, fetched: &Fetched) -> Result<Follow, FollowError> {
-        self.on_fetched_with_report(asked, fetched, None)
-    }
-
-    /// See [`Partition::on_fetched_with_report`].
-    pub(crate) fn on_fetched_with_report(
-        &self,
-        asked: &FetchPosition,
-        fetched: &Fetched,
-        report: Option<CompactionReport>,
-    ) -> Result<Follow, FollowError> {
         self.leader_high_watermark.store(fetched.high_watermark, Ordering::Relaxed);
         self.actor.with(|state| {
             let now = state.clock.now();
@@ -750,7 +740,7 @@ impl Replica {
                 }
                 state.admit(fetched.records.len(), AppendOrigin::Replication, now).map_err(AppendError::from)?;
             }
-            let result = state.partition.on_fetched_with_report(asked, fetched, report, now);
+            let result = state.partition.on_fetched(asked, fetched, now);
             state.after_following(result)
         })
     }

@@ -8,7 +8,6 @@ use super::output::FrameBuilder;
 use super::own_fields::Exchange;
 use super::reply::Reply;
 use crate::controller::envelope::Sender;
-use crate::earlier_releases::is_of_earlier_broker;
 use crate::limits::budget::RequestMemory;
 use crate::limits::connection_limits::Activity;
 use crate::limits::quotas::Client;
@@ -125,14 +124,14 @@ impl ConnectionInfo {
     }
 
     /// Returns the older Kafka release to emulate for this client. Requests between nodes can use all versions.
-    pub fn as_version(&self, header: &RequestHeader) -> Option<&'static Release> {
-        self.node.testing.as_version.filter(|_| !self.is_of_node() && !is_of_earlier_broker(header.client_id()))
+    pub fn as_version(&self) -> Option<&'static Release> {
+        self.node.testing.as_version.filter(|_| !self.is_of_node())
     }
 
     /// Whether the peer is a node of the cluster rather than a client.
     ///
-    /// Every connection of a `Dialer` announces itself. The brokers of Kafka and of earlier releases do not, and are
-    /// known once they have fetched as followers. With an authorizer, both ways need CLUSTER_ACTION.
+    /// Every connection of a `Dialer` announces itself. Kafka's brokers do not, and are known once they have
+    /// fetched as followers. With an authorizer, both ways need CLUSTER_ACTION.
     pub fn is_of_node(&self) -> bool {
         self.is_controller
             || self.follower.load(Ordering::Relaxed) >= 0
@@ -366,7 +365,7 @@ impl RequestContext {
 
     /// Whether the node acts as an older release, which lists the APIs of this feature and has it switched off.
     pub fn predates(&self, feature: &str) -> bool {
-        self.connection.as_version(&self.header).is_some_and(|release| as_version::finalized(release, feature) == 0)
+        self.connection.as_version().is_some_and(|release| as_version::finalized(release, feature) == 0)
     }
 
     /// Maps the error of a member's heartbeat. Clients treat a missing group as fatal, so they are made to rejoin if a

@@ -43,7 +43,7 @@ pub fn by_key(apis: &'static [Api], key: i16) -> Option<&'static Api> {
 
 pub(super) fn find(apis: &'static [Api], header: &RequestHeader, connection: &ConnectionInfo) -> Found {
     let api = by_key(apis, header.api_key);
-    match api.and_then(|api| Some((api, api.advertised(connection.as_version(header))?.1))) {
+    match api.and_then(|api| Some((api, api.advertised(connection.as_version())?.1))) {
         Some((api, _)) if !api.is_served_on(connection.listener_type()) => Found::Refused(format!(
             "Received request for disabled api with key {} ({}) and version {}. {}",
             api.key,

@@ -24,7 +24,7 @@ pub fn find(header: &RequestHeader, connection: &ConnectionInfo) -> Found {
 /// The response to an ApiVersions request of an unknown version: version 0, error 35, ApiVersions' own range (KIP-511).
 pub fn api_versions_fallback(header: &RequestHeader, connection: &ConnectionInfo) -> Reply {
     let (min_version, max_version) =
-        handlers::api_versions::API.advertised(connection.as_version(header)).unwrap_or_default();
+        handlers::api_versions::API.advertised(connection.as_version()).unwrap_or_default();
     let api_keys = vec![ApiVersion { api_key: API_VERSIONS_KEY, min_version, max_version }];
     let response =
         ApiVersionsResponse { error_code: KafkaError::UnsupportedVersion.code(), api_keys, ..Default::default() };

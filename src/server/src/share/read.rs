@@ -58,7 +58,7 @@ impl Reading<'_> {
         // Cap remote reads, because a member acquires few records at a time regardless of its byte limit.
         let remote_bytes = self.max_bytes.min(REMOTE_BYTES.into()) as u32;
         let is_committed = self.settings.bound == ReadBound::LastStableOffset;
-        let source = self.node.try_source(replica, &view.log, next, remote_bytes, is_committed);
+        let source = self.node.source(replica, &view.log, next, remote_bytes, is_committed);
         let taken = source.map(|source| self.read(partition, next, source, view));
         run_effects(self.node, handle, state, self.settings);
         let taken = taken?.map_err(|error| self.node.replicas.report_read(replica, &error))?;

@@ -327,7 +327,6 @@ impl Log {
             epochs: self.epochs.clone(),
             lost: self.integrity.share_lost(),
             deleted_prefix: self.deleted_prefix(),
-            purged_end: self.compaction.history.report.complete_from(),
             compaction: self.compaction.history.report,
             generation: self.generation,
         }

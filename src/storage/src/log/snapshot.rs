@@ -51,9 +51,6 @@ pub struct LogSnapshot {
     pub lost: Arc<LostOffsets>,
     /// What DeleteRecords is known to have removed.
     pub deleted_prefix: Option<DeletedPrefix>,
-    /// Below this offset, compaction may have removed tombstones or transaction markers: here, or on the replica that
-    /// this log was copied from.
-    pub purged_end: i64,
     pub compaction: CompactionReport,
     /// The log's generation, which changes with each truncation.
     pub(super) generation: u64,

@@ -40,7 +40,7 @@ pub(super) fn build(
         .find_map(|key| builder.get_config_value(key));
     let has_paths =
         settings.flag("storage.s3.path.style.access.enabled")?.unwrap_or(endpoint.is_some() || bucket.contains('.'));
-    let asks_for_checksums = Settings::or_default(settings.flag("storage.aws.checksum.check.enabled")) == Some(true);
+    let asks_for_checksums = settings.flag("storage.aws.checksum.check.enabled")? == Some(true);
     if builder.get_config_value(&AmazonS3ConfigKey::Checksum).is_none()
         && (asks_for_checksums || is_aws_endpoint(endpoint.as_deref()))
     {

@@ -52,7 +52,7 @@ pub struct Options {
 }
 
 /// Runs the command to its end. Precondition: the caller is not inside a tokio runtime.
-pub fn run_with(options: &Options, policy: Policy) -> ExitCode {
+pub fn run(options: &Options, policy: Policy) -> ExitCode {
     own_command::run(NAME, main(options, policy))
 }
 

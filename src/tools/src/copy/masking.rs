@@ -5,7 +5,7 @@ use super::directory::Directory;
 use super::error::{CopyError, Result};
 use super::leaks::{self, Originals};
 use super::mask::{self, Encoding, MaskAll, MaskError, Masked, Masker, Part, Replaced, Report};
-use super::options::{Extras, Options, TopicPattern};
+use super::options::{Options, TopicPattern};
 use super::progress::note;
 use super::schemas::{framing, is_plausible};
 use crate::console::schemas::Schema;
@@ -66,11 +66,11 @@ pub struct Masking {
 }
 
 impl Masking {
-    pub fn of(options: &Options, extras: &Extras) -> Result<Option<Masking>> {
+    pub fn of(options: &Options) -> Result<Option<Masking>> {
         let global = options.masks.iter().cloned().map(|field| Mask { topics: None, field });
-        let scoped = extras.topic_masks.iter().cloned().map(|(topics, field)| Mask { topics: Some(topics), field });
+        let scoped = options.topic_masks.iter().cloned().map(|(topics, field)| Mask { topics: Some(topics), field });
         let masks = Vec::from_iter(global.chain(scoped));
-        if masks.is_empty() && !extras.mask_all {
+        if masks.is_empty() && !options.mask_all {
             return Ok(None);
         }
         let secret = match &options.mask_key_file {
@@ -80,7 +80,7 @@ impl Masking {
         // Mistakes in the options are reported before connecting.
         Masker::new(&Vec::from_iter(masks.iter().map(|it| &it.field)), &secret).map_err(CopyError::Mask)?;
         let has_registry = options.schema_registry.is_some();
-        let all = extras.mask_all.then(|| MaskAll::new(&extras.keep)).transpose().map_err(CopyError::Mask)?;
+        let all = options.mask_all.then(|| MaskAll::new(&options.keep)).transpose().map_err(CopyError::Mask)?;
         let (topics, originals, misplaced) = Default::default();
         Ok(Some(Masking { masks, all, secret, has_registry, topics, originals, misplaced }))
     }

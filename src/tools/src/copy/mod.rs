@@ -40,7 +40,7 @@ mod times;
 mod transfer;
 mod writer;
 
-pub use options::{Extras, Options, Since, Slice, TopicPattern};
+pub use options::{Options, Since, Slice, TopicPattern};
 
 use crate::console::schemas::registry::Registry;
 use crate::doctor::text::{option, printable};
@@ -63,15 +63,15 @@ use writer::{Output, Written};
 const NAME: &str = "copy";
 
 /// Runs the command to its end. Precondition: the caller is not inside a tokio runtime.
-pub fn run_with(options: &Options, extras: &Extras) -> ExitCode {
-    if matches!((options.slice, extras.until), (Slice::Since(since), Some(until)) if until.0 <= since.0) {
+pub fn run(options: &Options) -> ExitCode {
+    if matches!((options.slice, options.until), (Slice::Since(since), Some(until)) if until.0 <= since.0) {
         errln!("ottla {NAME}: --until must be later than --since. An age counts back from now: --since 3h --until 2h.");
         return ExitCode::from(2);
     }
-    own_command::run_on(tokio::runtime::Builder::new_multi_thread().worker_threads(1), NAME, main(options, extras))
+    own_command::run_on(tokio::runtime::Builder::new_multi_thread().worker_threads(1), NAME, main(options))
 }
 
-async fn main(options: &Options, extras: &Extras) -> ottla_client::Result<u8> {
+async fn main(options: &Options) -> ottla_client::Result<u8> {
     let (mut interrupt, mut terminate) = (Signal::INT.listen()?, Signal::TERM.listen()?);
     // A listener would undo `nohup`, which ignores the signal.
     let hang_up = if Signal::HUP.is_ignored() { None } else { Some(Signal::HUP.listen()?) };
@@ -84,7 +84,7 @@ async fn main(options: &Options, extras: &Extras) -> ottla_client::Result<u8> {
     let progress = Progress::default();
     // Cancelling the copy drops its directory, which removes the files.
     let (code, why) = tokio::select! {
-        outcome = Box::pin(copy(options, extras, &progress)) => match outcome {
+        outcome = Box::pin(copy(options, &progress)) => match outcome {
             Ok(()) => return Ok(0),
             Err(error) => (1, error.to_string()),
         },
@@ -97,26 +97,26 @@ async fn main(options: &Options, extras: &Extras) -> ottla_client::Result<u8> {
     Ok(code)
 }
 
-async fn copy(options: &Options, extras: &Extras, progress: &Progress) -> Result<()> {
+async fn copy(options: &Options, progress: &Progress) -> Result<()> {
     let started = Instant::now();
-    let mut output = Output::new(Masking::of(options, extras)?, Directory::create(&options.to)?, extras.repartition);
+    let mut output = Output::new(Masking::of(options)?, Directory::create(&options.to)?, options.repartition);
     let (client, mut schemas) = connect(options).await?;
     let source = Source { client: &client, rate: options.rate, progress };
     let mut topics = plan::topics(&client, &options.topics).await?;
     output.masking.as_mut().map_or(Ok(()), |it| it.plan(topics.iter().map(|topic| topic.name.as_str())))?;
-    plan::select_partitions(&mut topics, &extras.partitions)?;
+    plan::select_partitions(&mut topics, &options.partitions)?;
     if let Some(schemas) = &mut schemas {
         schemas.add_topics(&topics).await?;
     }
     // Groups are read first, so that an active group is not already past the end offsets.
     let mut groups = groups::read(&client, &options.groups, &topics).await?;
-    if extras.mask_all {
+    if options.mask_all {
         groups::drop_metadata(&mut groups);
     }
-    if extras.until.is_some() && !groups.is_empty() {
+    if options.until.is_some() && !groups.is_empty() {
         note("Groups get their current offsets, not those at --until. To replay the records, reset them in the copy.");
     }
-    offsets::fix(source, &mut topics, options.slice, extras.until).await?;
+    offsets::fix(source, &mut topics, options.slice, options.until).await?;
     estimate::check(source, &mut topics).await?;
     if let Slice::Last(count) = options.slice {
         last::find_starts(source, &mut topics, count).await?;
@@ -127,7 +127,7 @@ async fn copy(options: &Options, extras: &Extras, progress: &Progress) -> Result
     let (mut topic_entries, mut files, mut unknown_schemas) = (String::new(), Vec::new(), Vec::new());
     for (topic, writer) in topics.iter_mut().zip(writers) {
         let mut written = writer.finish(&mut output, topic, &mut groups).await?;
-        if extras.mask_all && written.without_schema > 0 {
+        if options.mask_all && written.without_schema > 0 {
             // This replaces the note of `describe_topic`, and follows the summary.
             let records = std::mem::take(&mut written.without_schema);
             unknown_schemas.push(masking::unknown_schemas(&topic.name, records, schemas.is_some()));
@@ -143,10 +143,10 @@ async fn copy(options: &Options, extras: &Extras, progress: &Progress) -> Result
     let versions = schemas.as_ref().map_or(Ok(Vec::new()), |it| catalog::in_load_order(&it.catalog.versions))?;
     if let Some(masking) = &output.masking {
         let copied = leaks::Contents { root: output.dir.root(), topics: &files, groups: &groups, versions: &versions };
-        let (findings, problem) = leaks::check(masking.originals(), copied, &extras.allow_readable).await?;
+        let (findings, problem) = leaks::check(masking.originals(), copied, &options.allow_readable).await?;
         summary.warnings.extend(findings);
         match problem {
-            Some(problem) if extras.fail_if_readable => {
+            Some(problem) if options.fail_if_readable => {
                 summary.warnings.iter().for_each(|warning| note(warning));
                 return Err(CopyError::Readable(problem));
             }

@@ -19,11 +19,6 @@ pub struct Options {
     pub masks: Vec<String>,
     pub mask_key_file: Option<PathBuf>,
     pub to: PathBuf,
-}
-
-/// The options that are not part of the released [`Options`].
-#[derive(Clone, Debug, Default)]
-pub struct Extras {
     pub until: Option<Since>,
     /// The partitions to read in each topic. If this is empty, all are read.
     pub partitions: Vec<i32>,

@@ -41,6 +41,8 @@ pub struct Options {
     pub interval: Duration,
     /// The timeout for connecting to a broker, including TLS and authentication. Other timeouts are multiples of it.
     pub timeout: Duration,
+    /// Gaps with one of these causes do not change the exit code.
+    pub allowed: Vec<Failure>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,13 +51,12 @@ pub enum Format {
     Json,
 }
 
-/// Runs the command to its end. Gaps with a cause in `allowed` do not change the exit code. Precondition: the caller is
-/// not inside a tokio runtime.
-pub fn run_with(options: &Options, allowed: &[Failure]) -> ExitCode {
-    own_command::run(NAME, main(options, allowed))
+/// Runs the command to its end. Precondition: the caller is not inside a tokio runtime.
+pub fn run(options: &Options) -> ExitCode {
+    own_command::run(NAME, main(options))
 }
 
-async fn main(options: &Options, allowed: &[Failure]) -> Result<u8> {
+async fn main(options: &Options) -> Result<u8> {
     let (properties, config) =
         own_command::settings(NAME, &options.bootstrap_server, options.command_config.as_deref())?;
     let gaps = Gaps::default();
@@ -75,7 +76,7 @@ async fn main(options: &Options, allowed: &[Failure]) -> Result<u8> {
         Format::Json => outln!("{}", report.json()),
     }
     // The argument parser uses exit code 2 for invalid options.
-    Ok(match report.verdict(allowed) {
+    Ok(match report.verdict(&options.allowed) {
         Verdict::NoProblem => 0,
         Verdict::Incomplete => 1,
         Verdict::Problem => 3,

@@ -124,7 +124,7 @@ impl World {
             asked = position;
         }
         let counts = position == Some(asked);
-        let FetchedPartition { fetched, report, deleted_prefix, history } = match answer {
+        let FetchedPartition { fetched, deleted_prefix, history } = match answer {
             Ok(answer) => answer,
             Err(error) if Remedy::of(error, &asked, RemoteRecords::None) == Remedy::AskLogRange => {
                 let (epoch, waits) = (asked.leader_epoch, bug == Some(Bug::WaitsForSilentLeader));
@@ -169,7 +169,7 @@ impl World {
             })?;
         }
         let follow = self.following(id, leader, key, |partition, now| {
-            let follow = partition.on_fetched_with_report(&asked, &fetched, report, now)?;
+            let follow = partition.on_fetched(&asked, &fetched, now)?;
             if let Some(prefix) = deleted_prefix {
                 partition.log_mut().record_deleted_prefix(prefix);
             }
@@ -177,7 +177,7 @@ impl World {
             // delivered again.
             match partition.fetch_position().filter(|it| it.is_confirming) {
                 Some(again) if is_late && bug == Some(Bug::LateAnswersTaken) => {
-                    partition.on_fetched_with_report(&again, &fetched, report, now)
+                    partition.on_fetched(&again, &fetched, now)
                 }
                 _ => Ok(follow),
             }

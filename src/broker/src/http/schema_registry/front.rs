@@ -15,7 +15,6 @@ use ottla_net::task::boxed;
 use ottla_protocol::api::PEER;
 use ottla_registry::call::{Call, REPLY_BYTES_MAX, Reply, Sender};
 use ottla_registry::errors::{Code, Error};
-use ottla_registry::request::Request;
 use ottla_security::tls;
 use std::io;
 use std::sync::Arc;
@@ -42,7 +41,7 @@ enum Failure {
 }
 
 /// Starts serving, and returns once a broker responds. An error carries a message for the user.
-pub async fn open_with(Bound { sockets, hosts, .. }: Bound, config: Config, strictness: Strictness) -> io::Result<()> {
+pub async fn open(Bound { sockets, hosts, .. }: Bound, config: Config, strictness: Strictness) -> io::Result<()> {
     let front = Arc::new(Front { config, permits: Semaphore::new(CONNECTIONS_MAX), idle: Mutex::default() });
     tokio::spawn(boxed(port::accept(Acceptor::new(sockets)?, hosts, strictness, Arc::clone(&front))));
     let mut next_log = Instant::now();
@@ -115,8 +114,6 @@ impl Service for Arc<Front> {
     }
 
     async fn answer(&self, (): (), call: Call) -> Reply {
-        // The broker validates the request, because its release may know more routes.
-        let call = Request::of(&call).map(|request| request.for_any_release(&call)).unwrap_or(call);
         let forwarded = match self.forward(&call).await {
             Err(Failure::Unanswered(_)) if call.is_repeatable() => self.forward(&call).await,
             other => other,

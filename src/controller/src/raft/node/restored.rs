@@ -65,7 +65,7 @@ impl RaftNode {
             return None;
         }
         let log = &self.raw.raft.raft_log;
-        // Earlier releases send only `commit`, which is never above what was acknowledged.
+        // `commit` is never above what was acknowledged, so it serves for a heartbeat without an index.
         let acknowledged = message.index.max(message.commit);
         let is_other =
             message.index > log.committed && message.log_term > 0 && !log.match_term(message.index, message.log_term);

@@ -103,7 +103,7 @@ struct Machine {
     /// The number of times that the process has started.
     incarnation: u32,
     is_driven: bool,
-    /// Whether the voter sleeps through idle ticks. Voters of earlier releases do not.
+    /// Whether the voter sleeps through idle ticks.
     sleeps: bool,
     /// The time for which the voter's timer is set.
     wakeup_ms: Option<u64>,

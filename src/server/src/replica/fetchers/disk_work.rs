@@ -10,7 +10,6 @@ use bytes::Bytes;
 use ottla_base::errors::KafkaError;
 use ottla_net::task::boxed;
 use ottla_replication::partition::{FetchPosition, Fetched, Follow, FollowError};
-use ottla_storage::log::CompactionReport;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::Mutex;
@@ -25,7 +24,7 @@ pub(super) enum Restart {
     /// The fetch offset is outside the leader's log.
     OutOfRange { start: i64, end: i64 },
     /// See [`Fetched::may_restart_log`].
-    InsideBatch(Fetched, Option<CompactionReport>),
+    InsideBatch(Fetched),
 }
 
 /// A job that has ended.
@@ -86,7 +85,7 @@ impl DiskWork {
 
     pub(super) fn restart(&mut self, replica: Arc<Replica>, asked: FetchPosition, mut restart: Restart) {
         let bytes = self.busy.entry((replica.topic_id, replica.index)).or_default();
-        if let Restart::InsideBatch(fetched, _) = &mut restart {
+        if let Restart::InsideBatch(fetched) = &mut restart {
             // A slice would keep the complete response in memory.
             fetched.records = Bytes::copy_from_slice(&fetched.records);
             *bytes += fetched.records.len();
@@ -118,9 +117,7 @@ fn run_restart((replica, asked, restart): Job<Restart>) -> Finished {
         Restart::OutOfRange { start, end } => {
             (replica.on_out_of_range(&asked, start, end), KafkaError::OffsetOutOfRange)
         }
-        Restart::InsideBatch(fetched, report) => {
-            (replica.on_fetched_with_report(&asked, &fetched, report), KafkaError::None)
-        }
+        Restart::InsideBatch(fetched) => (replica.on_fetched(&asked, &fetched), KafkaError::None),
     };
     Finished { replica, asked, follow, cause }
 }

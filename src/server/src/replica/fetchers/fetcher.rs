@@ -13,7 +13,7 @@ use super::abandoned::AbandonedFetches;
 use super::disk_work::{DiskWork, Finished, Restart};
 use super::{Fetchers, Wanted};
 use crate::client::fetch::{self, RangeOf, Session};
-use crate::client::fetched::{self, FetchedPartition, OwnFields};
+use crate::client::fetched::{self, FetchedPartition};
 use crate::client::{Connection, deleted_prefixes};
 use crate::controller::failure_detection;
 use crate::errors::error_of;
@@ -248,7 +248,7 @@ impl Fetcher {
             }
             let fetched = self.fetch_once(connection, unthrottled, next, is_first).await?;
             let Some((kept, body)) = fetched else { return Ok(()) };
-            let (response, own) = fetched::Response::decode_with_own_fields(&body).map_err(io::Error::other)?;
+            let response = fetched::Response::decode(&body).map_err(io::Error::other)?;
             drop(body);
             connection = kept;
             is_first = false;
@@ -256,9 +256,9 @@ impl Fetcher {
             if self.session.answered(&response) {
                 // A replica records only what lies below its log start offset, which the response may raise. The first
                 // call serves the replicas that the response makes busy.
-                self.record_deletions(&own.deletions);
-                self.take_over(&mut connection, response.partitions, &own).await?;
-                self.record_deletions(&own.deletions);
+                self.record_deletions(&response.deletions);
+                self.take_over(&mut connection, response.partitions).await?;
+                self.record_deletions(&response.deletions);
             }
         }
     }
@@ -332,19 +332,12 @@ impl Fetcher {
         }
     }
 
-    async fn take_over(
-        &mut self,
-        connection: &mut Connection,
-        partitions: Vec<FetchedPartition>,
-        own: &OwnFields,
-    ) -> io::Result<()> {
+    async fn take_over(&mut self, connection: &mut Connection, partitions: Vec<FetchedPartition>) -> io::Result<()> {
         let _used =
             self.shared.replicas.fetch_budget.used_bytes.add(partitions.iter().map(|it| it.records.len()).sum());
         let mut out_of_range = Vec::new();
-        let mut reports = own.compaction.iter().peekable();
         for partition in partitions {
             let key = partition.key;
-            let report = reports.next_if(|(of, _)| *of == key).map(|(_, report)| *report);
             let Some(asked) = self.positions.get(&key).copied() else { continue };
             let Some(replica) = self.replicas.get(&key).cloned() else { continue };
             // This includes errors, whose offset is −1: a broker that did not lead yet has ignored the report.
@@ -365,17 +358,17 @@ impl Fetcher {
                         high_watermark: partition.high_watermark,
                         log_start_offset: partition.log_start_offset,
                         diverging: partition.diverging,
-                        purged_end: partition.purged_end,
+                        compaction: partition.compaction,
                     };
                     self.shared.replicas.effects.metrics.replication_bytes_in.mark(fetched.records.len());
                     if fetched.may_restart_log(&asked) {
-                        self.restart(replica, asked, Restart::InsideBatch(fetched, report));
+                        self.restart(replica, asked, Restart::InsideBatch(fetched));
                         continue;
                     }
-                    let apply = || replica.on_fetched_with_report(&asked, &fetched, report);
+                    let apply = || replica.on_fetched(&asked, &fetched);
                     // A follower that copies compacted records may have to sync its manifest first.
                     let is_behind = has_records && asked.fetch_offset < high_watermark;
-                    if is_behind && (report.is_some() || replica.view().is_compacted) {
+                    if is_behind && (fetched.compaction.is_some() || replica.view().is_compacted) {
                         off_worker(apply)
                     } else {
                         apply()

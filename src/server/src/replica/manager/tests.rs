@@ -849,7 +849,7 @@ fn with_flush_messages_1_an_acknowledged_record_survives_a_power_cut_at_any_mome
         disk.stop_at(disk.ops() + seed % 6);
         let mut acknowledged = 1;
         for _ in 0..4 {
-            let result = if coordinator { replica.append_now_at(None, work).0 } else { node.append(&replica) };
+            let result = if coordinator { replica.append_now(None, work).0 } else { node.append(&replica) };
             match result {
                 Ok(info) => acknowledged = info.last_offset + 1,
                 Err(_) => refused += 1,
@@ -870,7 +870,7 @@ fn a_coordinators_record_is_synced_later_if_the_process_lacks_descriptors() {
         let (disk, _node, replica) = start_leader(&["log.flush.interval.messages=1"], 0);
         // The first sync of a log opens its directory.
         disk.set_descriptors(Some(left));
-        let (result, high_watermark) = replica.append_now_at(None, work);
+        let (result, high_watermark) = replica.append_now(None, work);
         disk.calm();
         assert!(replica.is_leader(), "{left} descriptors");
         let end = i64::from(result.is_ok());
@@ -906,7 +906,7 @@ fn above_the_limit_the_partition_with_most_producers_evicts_the_longest_idle() {
         let mut builder = BatchBuilder::new(0);
         builder.producer(id, 0, sequence).transactional(is_transactional).append_kv(1, None, Some(b"v"));
         let batches = vec![AppendBatch::new(&builder.build().unwrap()).unwrap()];
-        replica.append_now_at(None, |token| PartitionAppend { batches: batches.into(), ..work(token) }).0.unwrap();
+        replica.append_now(None, |token| PartitionAppend { batches: batches.into(), ..work(token) }).0.unwrap();
     };
     let known = |replica: &Replica| -> Vec<i64> {
         replica.with_partition(|partition, _| partition.log().producers().map(|it| it.producer_id).collect())

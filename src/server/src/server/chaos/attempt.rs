@@ -77,7 +77,7 @@ impl Attempt<'_> {
         let context = self.request.context;
         let software = context.connection.software.get().map_or("", |(name, _)| name);
         let sender = Sender { software, correlation_id: context.header.correlation_id };
-        let next = self.actions.find(|action| sender.recovers_at_version(context.version(), self.trigger, *action));
+        let next = self.actions.find(|action| sender.recovers_from(context.version(), self.trigger, *action));
         if next.is_none() && self.is_planned {
             self.request.chaos.planner.lock().postpone(self.trigger, &self.resource);
         }

@@ -81,8 +81,8 @@ impl<'a> UnderChaos<'a> {
             for it in topic.partitions.iter().filter(|it| it.error.is_none()) {
                 let partition = TopicPartition::new(&topic.name, it.partition);
                 let offset = (it.offset >= 0).then_some(it.offset);
-                self.chaos.groups.lock().on_offset_fetched(group, &client_id, &partition, offset);
-                self.chaos.recorder.lock().on_resuming(group, &client_id, (partition, offset), now_ms);
+                self.chaos.groups.lock().on_committed(group, &partition, offset.unwrap_or(0));
+                self.chaos.recorder.lock().on_offset_fetched(group, &client_id, (partition, offset), now_ms);
             }
         }
     }

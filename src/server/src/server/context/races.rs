@@ -80,7 +80,7 @@ impl<'a> Racing<'a> {
         let trigger = if batch.is_transactional() { Trigger::TransactionalProduce } else { Trigger::IdempotentProduce };
         // With `acks=0`, the records would be lost.
         if acks == 0
-            || !self.sender().recovers_at_version(
+            || !self.sender().recovers_from(
                 self.context.version(),
                 trigger,
                 Action::Error(KafkaError::NotLeaderOrFollower),

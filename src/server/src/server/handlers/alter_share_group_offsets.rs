@@ -87,7 +87,6 @@ async fn alter(context: &RequestContext, request: &AlterShareGroupOffsetsRequest
 /// Sets the start offsets, and returns the failure of each, if any.
 async fn set(context: &RequestContext, group_id: &str, starts: &[Start]) -> Result<Vec<Option<ApiError>>, ApiError> {
     let node = context.node();
-    share_groups::check_cluster(node).await?;
     let OperationResult::StateEpoch(epoch) =
         share_groups::ask(node, group_id, Operation::Alter(Start::partitions(starts))).await?
     else {

@@ -43,7 +43,7 @@ async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVers
         return refused(KafkaError::RebootstrapRequired);
     }
     let listener = context.connection.listener_type();
-    let release = context.connection.as_version(&context.header);
+    let release = context.connection.as_version();
     if let Some(own) = context.own.as_ref().filter(|_| context.caller().is_some()) {
         own.told.lock().has_same_authorizer = own.asked.authorizer == node.security.authorizer_settings();
     }

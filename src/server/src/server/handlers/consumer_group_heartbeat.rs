@@ -1,8 +1,7 @@
 //! ConsumerGroupHeartbeat (key 68), versions 0–1.
 //!
 //! Behaviour
-//! - See `ottla_coordinator::group::consumer`. UNSUPPORTED_VERSION where the protocol is switched off, and while a broker of the
-//!   cluster runs a release without it.
+//! - See `ottla_coordinator::group::consumer`. UNSUPPORTED_VERSION where the protocol is switched off.
 //! - A group's patterns are matched after the response, with the permissions of the requesting member, as in Kafka.
 //! Versions
 //! - 1: patterns; the member makes its own id.
@@ -18,7 +17,7 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::features::GROUP_VERSION;
 use ottla_net::task::boxed;
 use ottla_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
-use ottla_protocol::messages::{ApiKey, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
+use ottla_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use std::sync::Arc;
 
 typed_api!(#[frequent] "ConsumerGroupHeartbeat", 0..=1, ConsumerGroupHeartbeatRequest, handle; Read Group, Describe Topic);
@@ -59,10 +58,6 @@ async fn ask(
     context.authorize(Operation::Read, Resource::Group(group_id)).map_err(ApiError::bare)?;
     for name in request.subscribed_topic_names.iter().flatten() {
         context.authorize(Operation::Describe, Resource::Topic(name)).map_err(ApiError::bare)?;
-    }
-    if request.member_epoch == 0 {
-        // Probe for ConsumerGroupDescribe, because some releases advertise the heartbeat API only to reject it.
-        node.api_support.require(ApiKey::ConsumerGroupDescribe as i16, "group.protocol=consumer").await?;
     }
     let owned = |text: Option<StrBytes>| text.map(|text| text.to_string());
     let topic_regex = owned(request.subscribed_topic_regex);

@@ -3,7 +3,7 @@
 //! Behaviour
 //! - Group keys: the leader of the group's partition of `__consumer_offsets`, which is made on first use; the response
 //!   waits for it (Kafka returns COORDINATOR_NOT_AVAILABLE and lets the client retry, which takes longer).
-//! - Transactional ids: the same with `__transaction_state`, once all brokers have transactions.
+//! - Transactional ids: the same with `__transaction_state`.
 //! - Share partitions (`group:topic id:partition`): the same with `__share_group_state`.
 //! - COORDINATOR_NOT_AVAILABLE if this node may have missed the election of another coordinator.
 //! - Under `--strict`, the request that creates one of these topics gets Kafka's error.
@@ -37,17 +37,15 @@ async fn handle(context: RequestContext, request: FindCoordinatorRequest) -> Fin
     let version = context.version();
     let mut view = View::of(&context);
     let mut response = FindCoordinatorResponse::default();
-    let mut support = None;
     if version >= 4 {
         for key in &request.coordinator_keys {
             let allowed = authorize(&context, request.key_type, key);
-            let served = check_served(&context, request.key_type, allowed, &mut support).await;
-            let (error, found) = find(&context, &mut view, request.key_type, key, served).await;
+            let (error, found) = find(&context, &mut view, request.key_type, key, allowed).await;
             let mut coordinator = Coordinator::default().with_key(text(key.to_string())).with_error_code(error.code());
             // Kafka throws at a kind that it does not know, and only then gives a text.
             let is_known =
                 (GROUP..=SHARE).contains(&request.key_type) && error != KafkaError::ClusterAuthorizationFailed;
-            coordinator.error_message = Some(text(if is_known { String::new() } else { error_text(error, allowed) }));
+            coordinator.error_message = Some(text(if is_known { String::new() } else { error_text(error) }));
             coordinator.node_id = BrokerId(found.id);
             coordinator.host = text(found.host);
             coordinator.port = found.port;
@@ -57,11 +55,10 @@ async fn handle(context: RequestContext, request: FindCoordinatorRequest) -> Fin
     }
     let key_type = if version >= 1 { request.key_type } else { GROUP };
     let allowed = authorize(&context, key_type, &request.key);
-    let served = check_served(&context, key_type, allowed, &mut support).await;
-    let (error, found) = find(&context, &mut view, key_type, &request.key, served).await;
+    let (error, found) = find(&context, &mut view, key_type, &request.key, allowed).await;
     response.error_code = error.code();
     if version >= 1 {
-        response.error_message = Some(text(error_text(error, allowed)));
+        response.error_message = Some(text(error_text(error)));
     }
     response.node_id = BrokerId(found.id);
     response.host = text(found.host);
@@ -77,28 +74,9 @@ fn authorize(context: &RequestContext, key_type: i8, key: &str) -> Result<(), Ka
     }
 }
 
-/// Checks that all brokers support transactions. That may send requests to them, so it is done only for an authorized
-/// key, and `support` keeps the result for the other keys.
-async fn check_served(
-    context: &RequestContext,
-    key_type: i8,
-    allowed: Result<(), KafkaError>,
-    support: &mut Option<Result<(), KafkaError>>,
-) -> Result<(), KafkaError> {
-    allowed?;
-    match *support {
-        _ if key_type != TRANSACTION => Ok(()),
-        Some(known) => known,
-        None => *support.insert(context.node().transactions.check_served().await),
-    }
-}
-
-fn error_text(error: KafkaError, allowed: Result<(), KafkaError>) -> String {
+fn error_text(error: KafkaError) -> String {
     match error {
         KafkaError::None => "NONE".into(),
-        KafkaError::TransactionalIdAuthorizationFailed if allowed.is_ok() => {
-            "Transactions are not implemented by every broker of this cluster.".into()
-        }
         other => with_default_message(other).message.unwrap_or_default(),
     }
 }
@@ -108,10 +86,10 @@ async fn find(
     view: &mut View<'_>,
     key_type: i8,
     key: &str,
-    served: Result<(), KafkaError>,
+    allowed: Result<(), KafkaError>,
 ) -> (KafkaError, Found) {
     let share_key = (key_type == SHARE && context.version() >= 6).then(|| SharePartitionKey::parse(key)).flatten();
-    let topic = match (key_type, served) {
+    let topic = match (key_type, allowed) {
         (_, Err(error)) => return (error, NOWHERE),
         (GROUP, _) => CONSUMER_OFFSETS_TOPIC,
         (TRANSACTION, _) => TRANSACTION_STATE_TOPIC,

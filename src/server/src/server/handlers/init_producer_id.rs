@@ -59,7 +59,6 @@ async fn check_transactional(context: &RequestContext, id: &str, timeout_ms: i32
         return Err(KafkaError::InvalidRequest);
     }
     let node = context.node();
-    node.transactions.check_served().await?;
     let allowed = 1..=i64::from(node.config.values.of(keys::TRANSACTION_MAX_TIMEOUT_MS));
     if !allowed.contains(&timeout_ms.into()) {
         let limits = keys::TRANSACTION_MAX_TIMEOUT_MS.name;

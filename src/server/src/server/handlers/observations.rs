@@ -22,29 +22,28 @@ static TURNS: Semaphore = Semaphore::const_new(2);
 pub enum Part {
     Observations = 0,
     Connections = 1,
+    Activity = 2,
 }
 
-/// The number of the record activity, which follows those of [`Part`].
-pub const ACTIVITY_PART: u8 = 2;
-
-/// Returns the part with this number as JSON.
-pub async fn read_part(node: &Arc<Node>, part: u8) -> Option<Vec<u8>> {
+/// Returns this node's part as JSON.
+pub async fn read(node: &Arc<Node>, part: Part) -> Option<Vec<u8>> {
     let _turn = TURNS.acquire().await.ok()?;
     let node = Arc::clone(node);
     let encode = move || match part {
-        _ if part == Part::Observations as u8 => serde_json::to_vec(&node.observations()?).ok(),
-        _ if part == Part::Connections as u8 => serde_json::to_vec(&node.testing.observer.as_ref()?.connections()).ok(),
-        ACTIVITY_PART => serde_json::to_vec(&node.activity()?).ok(),
-        _ => None,
+        Part::Observations => serde_json::to_vec(&node.observations()?).ok(),
+        Part::Connections => serde_json::to_vec(&node.testing.observer.as_ref()?.connections()).ok(),
+        Part::Activity => serde_json::to_vec(&node.activity()?).ok(),
     };
     tokio::task::spawn_blocking(encode).await.ok()?
 }
 
 /// Handles the request. `body` is what follows the tag.
 pub(super) async fn handle(context: RequestContext, body: Bytes) -> Reply {
-    let part = body.first().copied();
+    let part = [Part::Observations, Part::Connections, Part::Activity]
+        .into_iter()
+        .find(|it| body.first() == Some(&(*it as u8)));
     let json = match part.filter(|_| context.authorize(Operation::ClusterAction, Resource::Cluster).is_ok()) {
-        Some(part) => read_part(context.node(), part).await,
+        Some(part) => read(context.node(), part).await,
         None => None,
     };
     context.reply_with(|out, _| {

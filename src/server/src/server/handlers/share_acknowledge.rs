@@ -13,6 +13,7 @@ use indexmap::IndexMap;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
+use ottla_base::strict::Leniency;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::features::SHARE_VERSION;
 use ottla_protocol::messages::share_acknowledge_response::{
@@ -135,8 +136,9 @@ pub(super) fn leader(
 ) -> LeaderIdAndEpoch {
     if error != KafkaError::NotLeaderOrFollower {
         // Kafka leaves both fields at 0. After any error, such as a late acknowledgement, franz-go before 1.22.3 takes
-        // that for a move to broker 0 and stops reading the partition. The manual calls this `share-leader-hint`.
-        let unset = if error == KafkaError::None || context.node().config.strictness().is_strict() { 0 } else { -1 };
+        // that for a move to broker 0 and stops reading the partition.
+        let is_lenient = context.node().config.strictness().allows(Leniency::ShareLeaderHint);
+        let unset = if error != KafkaError::None && is_lenient { -1 } else { 0 };
         return LeaderIdAndEpoch { leader_id: unset, leader_epoch: unset };
     }
     context.node().sends_on();

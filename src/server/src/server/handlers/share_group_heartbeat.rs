@@ -1,8 +1,7 @@
 //! ShareGroupHeartbeat (key 76), version 1.
 //!
 //! Behaviour
-//! - See `ottla_coordinator::group::share`. UNSUPPORTED_VERSION where `share.version` is 0, and while a broker of the cluster runs a
-//!   release without share groups.
+//! - See `ottla_coordinator::group::share`. UNSUPPORTED_VERSION where `share.version` is 0.
 //! - The states of new partitions are initialized after the response, as in Kafka. A later heartbeat has them assigned.
 //! - Now and then a heartbeat has the group's states checked, and those that were lost are initialized again. Kafka
 //!   does not.
@@ -70,9 +69,6 @@ async fn ask(context: &RequestContext, request: &ShareGroupHeartbeatRequest) -> 
     let names = request.subscribed_topic_names.as_ref();
     for name in names.into_iter().flatten() {
         context.authorize(AclOperation::Describe, Resource::Topic(name)).map_err(ApiError::bare)?;
-    }
-    if request.member_epoch == 0 {
-        share_groups::check_cluster(context.node()).await?;
     }
     let heartbeat = Heartbeat {
         sender: context.group_context(),

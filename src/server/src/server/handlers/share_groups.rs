@@ -12,7 +12,6 @@ use ottla_coordinator::share_state::{SharePartitionKey, StateSummary};
 use ottla_metadata::acl::{Operation as AclOperation, Resource};
 use ottla_metadata::features::SHARE_VERSION;
 use ottla_net::task::boxed;
-use ottla_protocol::messages::ApiKey;
 use std::sync::Arc;
 use tokio::task::JoinSet;
 
@@ -30,12 +29,6 @@ pub(super) fn admit(context: &RequestContext, operation: AclOperation, group_id:
         return Err(KafkaError::UnsupportedVersion);
     }
     context.authorize(operation, Resource::Group(group_id))
-}
-
-/// Checks that all brokers support share groups, before one is created.
-pub(super) async fn check_cluster(node: &Node) -> Result<(), ApiError> {
-    // Probe for ShareGroupDescribe, because some releases advertise ShareGroupHeartbeat only to reject it.
-    node.api_support.require(ApiKey::ShareGroupDescribe as i16, "A share group").await
 }
 
 /// Adds the default message to an error that has none, as Kafka does in responses about offsets.

@@ -1,8 +1,7 @@
 //! StreamsGroupHeartbeat (key 88), versions 0–1.
 //!
 //! Behaviour
-//! - See `ottla_coordinator::group::streams`. UNSUPPORTED_VERSION where the protocol is switched off, and while a broker of the
-//!   cluster runs a release without it.
+//! - See `ottla_coordinator::group::streams`. UNSUPPORTED_VERSION where the protocol is switched off.
 //! - Missing internal topics are created after the response, with the permissions and within the quota of the
 //!   requesting member.
 //! Versions
@@ -71,7 +70,6 @@ async fn ask(context: &RequestContext, heartbeat: Heartbeat) -> Result<Box<Heart
     context.authorize(Operation::Read, Resource::Group(&group_id)).map_err(ApiError::bare)?;
     if let Some(topology) = &heartbeat.topology {
         check_topics(context, topology)?;
-        node.api_support.require(API.key, "group.protocol=streams").await?;
     }
     let request = GroupRequest::StreamsHeartbeat(context.group_context(), Box::new(heartbeat));
     match intercept::ask_as_member(context, &group_id, request).await.map_err(ApiError::bare)? {

@@ -5,9 +5,6 @@
 
 use super::unregister_broker::TIMEOUT_MS;
 use super::{Forwarding, RequestContext, text, typed_api};
-use crate::earlier_releases::check_controllers_can_unregister;
-use crate::node::Node;
-use ottla_base::errors::ApiError;
 use ottla_metadata::requests::Request;
 use ottla_protocol::messages::{UnregisterControllerRequest, UnregisterControllerResponse};
 
@@ -15,14 +12,10 @@ typed_api!("UnregisterController", 0..=0, UnregisterControllerRequest, handle, F
 
 async fn handle(context: RequestContext, request: UnregisterControllerRequest) -> UnregisterControllerResponse {
     let mut response = UnregisterControllerResponse::default();
-    if let Err(error) = unregister(context.node(), request.controller_id).await {
+    let request = Request::UnregisterController { controller_id: request.controller_id };
+    if let Err(error) = context.node().controller.request_and_apply(request, TIMEOUT_MS).await {
         response.error_code = error.error.code();
         response.error_message = error.message.map(text);
     }
     response
-}
-
-async fn unregister(node: &Node, controller_id: i32) -> Result<(), ApiError> {
-    check_controllers_can_unregister(&node.metadata.image())?;
-    node.controller.request_and_apply(Request::UnregisterController { controller_id }, TIMEOUT_MS).await.map(drop)
 }

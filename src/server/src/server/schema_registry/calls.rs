@@ -6,13 +6,11 @@
 //! - A leader that may have been replaced counts as no leader. Its shard decides that, as for every coordinator.
 //! - A deletion is sent again only if it is certain that it was not carried out.
 //! - Nothing is written while another registry serves the topic: both would give the same next id.
-//! - Nothing is written to a context while a broker of a release without contexts runs. As the leader, that broker
-//!   would return the default context's schemas for the context's ids.
 //!
 //! Between nodes a call travels as HTTP's method, target and body, in Ottla's own API on broker listeners. So it has
 //! the TLS and authentication that brokers have anyway, and the leader needs no registry port.
 
-use super::others::{GroupsUnknown, other_registry};
+use super::others::other_registry;
 use crate::node::Node;
 use crate::node::controls::Controls;
 use crate::time::{self, Instant};
@@ -116,7 +114,7 @@ async fn attempt(node: &Arc<Node>, call: &Call, mut request: Request, sender: Op
     } else if leader != node.id && sender == Some(Sender::Broker) {
         return no_leader("it has moved");
     } else if leader != node.id {
-        return forward(node, leader, &request.for_any_release(call)).await;
+        return forward(node, leader, call).await;
     }
     let replica = match node.find_replica(TOPIC, 0) {
         Ok(replica) if replica.is_leader() => replica,
@@ -132,7 +130,7 @@ async fn attempt(node: &Arc<Node>, call: &Call, mut request: Request, sender: Op
                 "{TOPIC} needs cleanup.policy=compact, or retention deletes schemas: set it with kafka-configs"
             ))
         } else {
-            let refusal = write_refusal(node, &request).await;
+            let refusal = other_registry(node).await;
             is_unsure = refusal.is_err();
             refusal.unwrap_or_else(|error| Some(error.to_string()))
         };
@@ -177,7 +175,7 @@ async fn without_topic(node: &Arc<Node>, mut request: Request) -> Attempt {
         return no_leader("this node does not have the latest metadata");
     }
     if request.permission().is_some() {
-        match write_refusal(node, &request).await {
+        match other_registry(node).await {
             Ok(refusal) => request.write_refusal = refusal,
             Err(why) => return no_leader(why),
         }
@@ -197,35 +195,9 @@ async fn without_topic(node: &Arc<Node>, mut request: Request) -> Attempt {
     }
 }
 
-/// Returns why nothing may be written now, if there is a reason.
-async fn write_refusal(node: &Arc<Node>, request: &Request) -> Result<Option<String>, GroupsUnknown> {
-    match other_registry(node).await? {
-        None if request.has_context() => Ok(broker_without_contexts(node).await.map(|id| {
-            format!("Broker {id} runs a release without contexts. Contexts can be changed once it is upgraded")
-        })),
-        refusal => Ok(refusal),
-    }
-}
-
-/// Finds a broker without support for contexts. One without any registry closes the connection and is ignored, because
-/// it cannot return a wrong schema.
-async fn broker_without_contexts(node: &Node) -> Option<i32> {
-    let others = Vec::from_iter(node.metadata.image().alive_brokers().map(|it| it.id).filter(|id| *id != node.id));
-    let probe = Call::get("/contexts/.probe/schemas/types".to_owned());
-    for id in others {
-        if matches!(forward(node, id, &probe).await, Attempt::Answered(reply) if reply.status == Code::NoRoute.status())
-        {
-            return Some(id);
-        }
-    }
-    None
-}
-
 async fn forward(node: &Node, leader: i32, call: &Call) -> Attempt {
     let failed = || {
-        Code::Forwarding.says(format!(
-            "Broker {leader}, the leader of {TOPIC}, does not respond. It must run a release with a schema registry"
-        ))
+        Code::Forwarding.says(format!("Broker {leader}, the leader of {TOPIC}, does not respond. It must run Ottla"))
     };
     let response = node.admin_brokers.call(leader, PEER, &call.encode(Sender::Broker), 2 * REPLY_BYTES_MAX).await;
     match response.map(Reply::decode) {

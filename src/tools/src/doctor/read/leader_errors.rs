@@ -1,7 +1,7 @@
 //! Sorts the errors that a leader returns for its partitions into evidence and gaps.
 //!
 //! KAFKA_STORAGE_ERROR is evidence that the leader's replica is offline. It may be the only evidence, because Metadata
-//! looks healthy until the broker has reported the failure to the controller, and earlier releases do not always do so.
+//! looks healthy until the broker has reported the failure to the controller.
 
 use crate::doctor::gaps::{Cause, Gaps};
 use crate::doctor::permission::Permission;

@@ -9,7 +9,6 @@ use crate::server::output::{FrameBuilder, Part};
 use bytes::{BufMut, BytesMut};
 use ottla_base::ids::Uuid;
 use ottla_base::wire::{FLEXIBLE, Sink, WireError};
-use ottla_protocol::own_tag;
 use ottla_storage::log::{CompactionReport, DeletedPrefix};
 use smallvec::SmallVec;
 
@@ -32,10 +31,7 @@ pub struct Partition {
     pub snapshot_id: Option<(i64, i32)>,
     /// The (leader id, leader epoch), sent with NOT_LEADER_OR_FOLLOWER and FENCED_LEADER_EPOCH.
     pub current_leader: Option<(i32, i32)>,
-    /// The end offset of the tombstones and markers that compaction has removed. It is sent to followers, in Ottla's
-    /// own tagged field.
-    pub purged_end: Option<i64>,
-    /// Supersedes `purged_end` for the followers that know [`COMPACTION_TAG`].
+    /// What compaction has removed. It is sent to followers, in the field [`COMPACTION_TAG`].
     pub compaction: Option<CompactionReport>,
     /// What DeleteRecords has removed. It is sent to followers, in the [`deleted_prefixes`] field.
     pub deleted_prefix: Option<DeletedPrefix>,
@@ -61,7 +57,6 @@ impl Partition {
             diverging_epoch: None,
             snapshot_id: None,
             current_leader: None,
-            purged_end: None,
             compaction: None,
             deleted_prefix: None,
             aborted: None,
@@ -195,13 +190,8 @@ fn encode_partition(p: &Partition, frame: &mut FrameBuilder, version: i16) -> Re
     }
     if flexible {
         let out = frame.buf();
-        let tags = [
-            p.diverging_epoch.is_some(),
-            p.current_leader.is_some(),
-            p.snapshot_id.is_some(),
-            p.purged_end.is_some(),
-            p.compaction.is_some(),
-        ];
+        let tags =
+            [p.diverging_epoch.is_some(), p.current_leader.is_some(), p.snapshot_id.is_some(), p.compaction.is_some()];
         out.put_uvarint(tags.iter().map(|is_there| u32::from(*is_there)).sum());
         if let Some((epoch, end_offset)) = p.diverging_epoch {
             out.put_uvarint(0);
@@ -223,11 +213,6 @@ fn encode_partition(p: &Partition, frame: &mut FrameBuilder, version: i16) -> Re
             out.put_i64(end_offset);
             out.put_i32(epoch);
             out.put_uvarint(0);
-        }
-        if let Some(offset) = p.purged_end {
-            out.put_uvarint(own_tag::TAG);
-            out.put_uvarint(8);
-            out.put_i64(offset);
         }
         if let Some(report) = p.compaction {
             out.put_uvarint(COMPACTION_TAG);
@@ -254,7 +239,7 @@ mod tests {
     #[test]
     fn a_follower_reads_the_compaction_report_and_other_decoders_skip_it() {
         let report = CompactionReport { purged_end: 1, unknown_end: 2, cleaned_end: 3, unclean_epoch: 4 };
-        let compacted = Partition { purged_end: Some(2), compaction: Some(report), ..Partition::error(3, 0) };
+        let compacted = Partition { compaction: Some(report), ..Partition::error(3, 0) };
         let id = Uuid::from_u128(7);
         let plain = Partition::error(4, 0);
         let topics = smallvec![Topic { name: "", id, partitions: smallvec![&compacted, &plain] }];
@@ -266,8 +251,8 @@ mod tests {
             framed.put_slice(&bytes);
         }
         let mut body = framed.freeze().slice(4..);
-        let (response, own) = crate::client::fetched::Response::decode_with_own_fields(&body).unwrap();
-        assert_eq!((response.partitions[0].purged_end, own.compaction), (Some(2), vec![((id, 3), report)]));
+        let response = crate::client::fetched::Response::decode(&body).unwrap();
+        assert_eq!(Vec::from_iter(response.partitions.iter().map(|it| it.compaction)), [Some(report), None]);
         let theirs = <FetchResponse as kafka_protocol::protocol::Decodable>::decode(&mut body, 17).unwrap();
         assert_eq!(theirs.responses[0].partitions[1].partition_index, 4);
     }

@@ -359,7 +359,6 @@ fn read_one(
         replica.confirmations.on_fetch(params.replica_id, request);
         out.high_watermark = view.high_watermark_for(asked.fetch_offset);
         out.deleted_prefix = view.log.deleted_prefix;
-        out.purged_end = view.purged_end();
     }
     out.last_stable_offset = view.log.last_stable_offset;
     Ok(found)
@@ -395,7 +394,7 @@ fn read_records(
     // A plan is large too, so it is borrowed from these and never moved.
     let mut local;
     let mut remote;
-    let plan = match context.node().try_source(
+    let plan = match context.node().source(
         replica,
         &view.log,
         asked.fetch_offset,
