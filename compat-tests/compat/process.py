@@ -19,7 +19,7 @@ from pathlib import Path
 from tooling import probe
 from tooling.probe import *
 
-from . import cache, capabilities, command_line, founding, nodes, released, summary
+from . import cache, capabilities, command_line, documented, founding, nodes, summary
 from .harness import IS_GATE
 from .waiting import eventually
 
@@ -240,7 +240,7 @@ def main():
     cluster(report)
     mistaken_clusters(report)
     founding.beside_a_running_one(report)
-    released.prove(report)
+    documented.prove(report)
     return report.close()
 
 
@@ -361,7 +361,7 @@ def unread_log(report):
 
 def one_file(report):
     """Two nodes from Kafka's sample file, which names ports and advertises them."""
-    port = released.free_port()
+    port = documented.free_port()
     with tempfile.TemporaryDirectory(prefix="ottla-process-") as scratch:
         file = Path(scratch) / "server.properties"
         file.write_text(f"process.roles=broker,controller\nnode.id=1\ncontroller.quorum.bootstrap.servers=localhost:{port + 1}\n"

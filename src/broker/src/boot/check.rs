@@ -56,7 +56,7 @@ impl Display for Verdict {
         for (label, lines) in [("", &self.facts), ("differs: ", &self.differences), ("obstacle: ", &self.obstacles)] {
             lines.iter().try_for_each(|line| writeln!(f, "{label}{}", line.replace('\n', " ")))?;
         }
-        // Scripts may match this text, which compat-tests/released.toml pins.
+        // Scripts may match this text, which the manual states.
         match self.obstacles.len() {
             0 => f.write_str("this node can move to Ottla"),
             1 => f.write_str("this node cannot move to Ottla: 1 obstacle"),

@@ -88,7 +88,6 @@ impl Directories {
             check_may_format(config, options, rng)?;
             let cluster_id = expected_cluster_id.map(str::to_owned).or(interrupted);
             let cluster_id = cluster_id.unwrap_or_else(|| uuid_to_text(random_uuid(rng)));
-            // Scripts may match this text, which compat-tests/released.toml pins.
             info!(target: "kafka.server.KafkaRaftServer", "Formatting {} with cluster id {cluster_id}", config.log_dirs.join(", "));
             ensemble =
                 ControllerThread::format(config, &**storage, &metadata_dir, &cluster_id, ensemble, clock.now(), rng)

@@ -61,7 +61,6 @@ pub fn open(
     commit: &'static str,
     peers: &[(i32, String)],
 ) -> io::Result<()> {
-    // Scripts may match this text, which compat-tests/released.toml pins.
     tracing::info!(target: LOGGER, "Admin listener on http://{address}");
     let controls = node.testing.controls.as_ref().map(|_| Arc::new(controls::TestControls::new(node, peers)));
     let ui = node.testing.request_log.as_ref().map(|_| ui::Ui::start(node, &data));

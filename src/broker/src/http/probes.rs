@@ -18,7 +18,6 @@ pub fn answer(node: &Node, path: &str, reader: &Reader) -> (StatusCode, String) 
     let (why_not, yes) = match path {
         "/ready" => (why_not_ready(node), "ready"),
         REDPANDA_READY => (why_not_ready(node), r#"{"status":"ready"}"#),
-        // Scripts may match this text, which compat-tests/released.toml pins.
         "/in-sync" => (why_not_ready(node).or_else(|| why_not_in_sync(node, reader)), "in sync"),
         _ => (None, "ok"),
     };

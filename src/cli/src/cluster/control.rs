@@ -110,7 +110,7 @@ fn status(nodes: &[Mutex<Node>]) -> String {
     std::iter::once(row("NODE", ["STATE", "ADDRESS", "PID", "LOG"].map(str::to_owned))).chain(rows).collect()
 }
 
-/// Executes a command that targets one node. Scripts match the responses that compat-tests/released.toml lists.
+/// Executes a command that targets one node. The tutorial shows some of its responses.
 async fn act(nodes: &[Mutex<Node>], line: &str) -> io::Result<String> {
     let (action, id) = line.split_once(' ').unwrap_or((line, ""));
     let known = nodes.len();

@@ -26,7 +26,6 @@ pub async fn rebalance_locally(node: &Node, group: String) -> Answer<()> {
             tracing::info!("Triggered a rebalance of group {group:?}");
             return Ok(());
         }
-        // Scripts may match this text, which compat-tests/released.toml pins.
         KafkaError::GroupIdNotFound => Refusal::missing(format!("there is no group {group:?}")),
         KafkaError::UnknownMemberId => Refusal::conflict(format!("the group {group:?} has no members")),
         KafkaError::InconsistentGroupProtocol => Refusal::conflict(format!(
@@ -46,7 +45,6 @@ pub async fn fence(nodes: &mut Nodes, body: Value) -> Answer {
 pub async fn fence_locally(node: &Node, id: &str) -> Answer<()> {
     let failed = |error| match error {
         KafkaError::TransactionalIdNotFound | KafkaError::InvalidRequest => {
-            // Scripts may match this text, which compat-tests/released.toml pins.
             Refusal::missing(format!("there is no transactional id {id:?}"))
         }
         error => rejected("the producer cannot be fenced", &ApiError::bare(error)),

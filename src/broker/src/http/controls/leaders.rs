@@ -25,7 +25,6 @@ pub async fn move_coordinator(nodes: &mut Nodes, body: Value) -> Answer {
         (None, Some(id)) => (TRANSACTION_STATE_TOPIC, nodes.node.transactions.shards.partition_for(id)),
         _ => return Err(Refusal::bad("exactly one of the fields group and transactional_id is required")),
     };
-    // Scripts may match this text, which compat-tests/released.toml pins.
     let index =
         index.ok_or_else(|| Refusal::missing(format!("there is no coordinator yet: no client has needed {topic}")))?;
     elect(nodes, topic, index, fields.index("to")?).await
