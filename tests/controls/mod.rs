@@ -17,6 +17,7 @@ mod races;
 mod reading;
 mod records;
 mod report;
+mod report_text;
 mod requests;
 mod reset;
 mod restart;

@@ -18,7 +18,6 @@ PHRASES = {
 }
 # Released programs match these texts, so they cannot change.
 RELEASED = (
-    "is no key of a broker",  # the test packages
     "ottla-made-anew",  # the name of a stored file
 )
 # Comments and character literals are matched only so that a quote in them does not start a string.

@@ -5,6 +5,7 @@
 
 use clap::Args;
 use ottla_broker::boot::ephemeral;
+use ottla_os::signal::Signal;
 use std::io::{self, BufRead};
 use std::process::ExitCode;
 
@@ -19,6 +20,11 @@ pub struct JanitorArguments {
 }
 
 pub fn run(arguments: &JanitorArguments) -> ExitCode {
+    // A signal to the test's process group, such as Ctrl-C, must not prevent the cleanup. Without the listeners, the
+    // janitor still handles every other exit.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let _context = runtime.as_ref().map(tokio::runtime::Runtime::enter);
+    let _listeners = runtime.is_ok().then(|| [Signal::HUP, Signal::INT, Signal::TERM].map(Signal::listen));
     if is_dismissed(io::stdin().lock()) {
         return ExitCode::SUCCESS;
     }

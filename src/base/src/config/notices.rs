@@ -39,7 +39,7 @@ impl BrokerConfig {
     /// The warnings and notices to log at startup for this configuration.
     pub fn notices(&self) -> Vec<Notice> {
         let settings = &self.settings;
-        let mut notices = unknown_keys(settings);
+        let mut notices = Vec::from_iter(self.unknown_setting_warnings().into_iter().map(Notice::Warning));
         notices.extend(settings.superseded().map(|(key, former)| {
             Notice::Warning(format!(
                 "{key} is set {former}, and again further down. Only the last value is used. Remove the others."
@@ -56,6 +56,26 @@ impl BrokerConfig {
         notices.extend(validate::broker_warnings(self).into_iter().map(Notice::Warning));
         notices
     }
+
+    /// The warnings about settings that no broker has. A mistyped one gets a suggestion.
+    pub fn unknown_setting_warnings(&self) -> Vec<String> {
+        let (mut warnings, mut others) = (Vec::new(), Vec::new());
+        for key in self.settings.unknown_keys() {
+            match suggested_key(key) {
+                Some(known) => {
+                    let place = place(key, self.settings.origin(key));
+                    warnings.push(format!("{place} is not a broker setting: did you mean {known}?"));
+                }
+                None => others.push(key.to_owned()),
+            }
+        }
+        if !others.is_empty() {
+            let others = java::list_text(&others);
+            // This is Kafka's text.
+            warnings.push(format!("These configurations '{others}' were supplied but are not used yet."));
+        }
+        warnings
+    }
 }
 
 /// Formats `key` with its origin, as in `node.id (set in server.properties, line 2)`.
@@ -63,26 +83,6 @@ pub(super) fn place(key: &str, origin: &Origin) -> String {
     let def = table::find(Scope::Broker, key).or_else(|| layers::listener_base_key(key));
     let is_secret = def.is_none_or(ConfigDef::sensitive);
     format!("{key} (set {})", if is_secret { origin.without_value() } else { origin.clone() })
-}
-
-fn unknown_keys(settings: &Settings) -> Vec<Notice> {
-    let (mut notices, mut others) = (Vec::new(), Vec::new());
-    for key in settings.unknown_keys() {
-        match suggested_key(key) {
-            Some(known) => {
-                let place = place(key, settings.origin(key));
-                // Released test packages match "is no key of a broker", so this wording must stay.
-                notices.push(Notice::Warning(format!("{place} is no key of a broker: did you mean {known}?")));
-            }
-            None => others.push(key.to_owned()),
-        }
-    }
-    if !others.is_empty() {
-        let others = java::list_text(&others);
-        // Released test packages match this text, which is also Kafka's.
-        notices.push(Notice::Warning(format!("These configurations '{others}' were supplied but are not used yet.")));
-    }
-    notices
 }
 
 /// The key that an unknown `name` probably means: the broker's key for a topic key, a key that differs in a letter or

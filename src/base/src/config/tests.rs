@@ -227,7 +227,7 @@ fn a_mistyped_setting_is_reported_with_a_suggestion() {
         let logged = logged("", &[], &[&format!("{key}=3")]);
         let place = format!("{key} (set on the command line by --override {key}=[hidden])");
         assert_eq!(logged.len(), 1);
-        assert_eq!(logged[0].to_string(), format!("{place} is no key of a broker: did you mean {known}?"));
+        assert_eq!(logged[0].to_string(), format!("{place} is not a broker setting: did you mean {known}?"));
     }
 }
 

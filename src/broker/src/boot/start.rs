@@ -49,6 +49,7 @@ use crate::seed;
 use crate::server::listeners::{Bound, Listeners};
 use crate::server::registry::APIS;
 use crate::telemetry::metrics::Metrics;
+use crate::telemetry::report;
 use crate::time;
 use ottla_base::clock::Clock;
 use ottla_base::config::{explain, keys};
@@ -231,7 +232,8 @@ fn start_with(
     let mut addresses = listeners.open_controllers(node, of_controller).map_err(failed)?;
     if let Some(listener) = admin {
         // Probes are answered before the logs are loaded, which may take longer than a probe waits.
-        let open = async { admin::open(listener, node, data.handle().clone(), options.commit, &options.admin_peers) };
+        let (data, report_dir) = (data.handle().clone(), options.variable(report::DIR_VARIABLE).map(Path::new));
+        let open = async { admin::open(listener, node, data, options.commit, &options.admin_peers, report_dir) };
         control.block_on(open).map_err(failed)?;
     }
     if let Err(error) = control.block_on(register(node, &registration, &of_broker)) {

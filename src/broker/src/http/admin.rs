@@ -13,12 +13,14 @@ use super::reader::Reader;
 use super::{activity, controls, diagnoses, metrics, pandaproxy, probes, redpanda_probes, ui};
 use crate::http::{self, Answer, BindError, Bound, Refusal, Response};
 use crate::node::{Node, redpanda};
+use crate::telemetry::report::{self, STANDING_WARNING};
 use crate::time;
 use hyper::body::{Body, Incoming};
 use hyper::{HeaderMap, Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use ottla_net::task::boxed;
 use std::io;
+use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -60,15 +62,19 @@ pub fn open(
     data: Handle,
     commit: &'static str,
     peers: &[(i32, String)],
+    report_dir: Option<&Path>,
 ) -> io::Result<()> {
     tracing::info!(target: LOGGER, "Admin listener on http://{address}");
-    let controls = node.testing.controls.as_ref().map(|_| Arc::new(controls::TestControls::new(node, peers)));
+    let controls =
+        node.testing.controls.as_ref().map(|_| Arc::new(controls::TestControls::new(node, peers, report_dir)));
     let ui = node.testing.request_log.as_ref().map(|_| ui::Ui::start(node, &data));
     let who = |endpoint| login::who_gets_in(node, address, endpoint);
     if controls.is_some() {
         let who = who(Endpoint::Controls);
-        // `ottla run` and released test packages match the start of this warning, so it must stay.
-        tracing::warn!(target: LOGGER, "The test controls are on, at {url}/control/. They fail requests and delete all data, for {who}. Never use them in production");
+        tracing::warn!(target: LOGGER, "{STANDING_WARNING}, at {url}/control/. They fail requests and delete all data, for {who}. Never use them in production");
+    }
+    if let Some(dir) = report_dir {
+        report::open(dir, node.id, &node.config.broker.unknown_setting_warnings())?;
     }
     if ui.is_some() {
         tracing::info!(target: LOGGER, "The web UI is at {url}/, for {}", who(Endpoint::Page));

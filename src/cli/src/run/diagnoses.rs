@@ -6,6 +6,7 @@
 
 use ottla_broker::boot::ephemeral;
 use ottla_broker::node::observer::ACTIVITY_EXTENSION;
+use ottla_broker::telemetry::report::Section;
 use ottla_diagnostics::activity::{Facts, Scope, summarize};
 use ottla_diagnostics::{Coverage, Diagnosis, Id, Observations, UnknownId, diagnose};
 use std::io;
@@ -87,14 +88,11 @@ impl Collector {
 
 /// Returns the lines to print for the text of the record activity.
 pub fn activity_report(text: &str) -> String {
-    let head = (!text.is_empty()).then(|| "ottla: what happened to the records:\n".to_owned());
-    head.into_iter().chain(text.lines().map(|line| format!("  {line}\n"))).collect()
+    Section::Activity.render(text.lines())
 }
 
 /// Returns the lines to print. There are none without diagnoses.
 pub fn report(diagnoses: &[Diagnosis]) -> String {
-    let head = (!diagnoses.is_empty()).then(|| "ottla: diagnoses:\n".to_owned());
-    let lines = diagnoses.iter().take(SHOWN_MAX).map(|diagnosis| format!("  {diagnosis}\n"));
-    let rest = (diagnoses.len() > SHOWN_MAX).then(|| format!("  and {} more\n", diagnoses.len() - SHOWN_MAX));
-    head.into_iter().chain(lines).chain(rest).collect()
+    let rest = (diagnoses.len() > SHOWN_MAX).then(|| format!("and {} more", diagnoses.len() - SHOWN_MAX));
+    Section::Diagnoses.render(diagnoses.iter().take(SHOWN_MAX).map(ToString::to_string).chain(rest))
 }

@@ -6,6 +6,7 @@
 use super::chaos_report::{TIMEOUT_AFTER_SIGNAL, get_json};
 use super::diagnoses::{SHOWN_MAX, activity_report};
 use crate::chaos::REPORT_PATH;
+use ottla_broker::telemetry::report::Section;
 use serde_json::Value;
 use std::time::Duration;
 
@@ -28,9 +29,8 @@ pub async fn fetch(admin_urls: &str) -> String {
     let warning = if parts.iter().any(Result::is_err) { INCOMPLETE } else { "" };
     let [diagnoses, activity, chaos] = parts.map(|json| json.ok().flatten().unwrap_or_default());
     let diagnoses = diagnoses["diagnoses"].as_array().into_iter().flatten().take(SHOWN_MAX);
-    let diagnoses = Vec::from_iter(diagnoses.map(text)).join("\n  ");
     [
-        if diagnoses.is_empty() { diagnoses } else { format!("ottla: diagnoses:\n  {diagnoses}\n") },
+        Section::Diagnoses.render(diagnoses.map(text)),
         activity_report(text(&activity)),
         chaos["text"].as_str().map(|text| format!("ottla: {}\n", text.trim_end())).unwrap_or_default(),
         warning.to_owned(),

@@ -6,16 +6,13 @@ use ottla_broker::node::strict_notice;
 use ottla_broker::telemetry::failed_requests::{
     CAUSE_START, CauseText, Digest, KIND_END, LOGGER, RESOLVED_START, Repeated, SUCCESS_START, Successes, is_overcome,
 };
+use ottla_broker::telemetry::report::{Section, WARNINGS_MAX, is_warning, keep_last, split_line};
 use std::collections::VecDeque;
-use std::fmt::Write as _;
 use std::io::{BufRead, BufReader, Read};
 
 pub const LOG_VARIABLE: &str = "OTTLA_LOG";
-const WARNINGS_MAX: usize = 20;
 /// The most lines for one API and error. A suite that deletes each test's topic repeats a failure under many names.
 const ALIKE_MAX: usize = 3;
-/// Every node with `--test-controls` logs this warning, so it says nothing about the failure.
-const STANDING_WARNING: &str = "The test controls are on";
 /// Ends the kind of a failure that chaos has injected.
 const CHAOS_MARK: &str = " (chaos)";
 
@@ -72,19 +69,13 @@ impl Findings {
     pub fn note(&mut self, line: &[u8]) {
         self.strict_notice = self.strict_notice.take().or_else(|| strict_notice_in(line));
         let line = String::from_utf8_lossy(line);
-        let Some((time, text)) = line.trim_end().strip_prefix('[').and_then(|rest| rest.split_once("] ")) else {
-            return;
-        };
+        let Some((time, text)) = split_line(&line) else { return };
         if self.until.as_deref().is_some_and(|until| time > until) {
             return;
         }
-        let is_warning = text.starts_with("WARN ") || text.starts_with("ERROR ");
         let failure = || text.strip_prefix("DEBUG ")?.strip_suffix(')')?.strip_suffix(LOGGER)?.strip_suffix(" (");
-        if is_warning && !text.contains(STANDING_WARNING) {
-            if self.warnings.len() == WARNINGS_MAX {
-                self.warnings.pop_front();
-            }
-            self.warnings.push_back((time.to_owned(), format!("{}{text}", self.prefix)));
+        if is_warning(text) {
+            keep_last(&mut self.warnings, (time.to_owned(), format!("{}{text}", self.prefix)));
         } else if let Some(success) = failure().and_then(|text| text.strip_prefix(SUCCESS_START)) {
             self.successes.insert(success.to_owned(), time.to_owned());
         } else if let Some(failure) = failure() {
@@ -117,17 +108,7 @@ pub fn report(logs: &[&Findings], has_chaos_report: bool) -> String {
     });
     let failed =
         Digest::merged(failed.filter(|it| !(has_chaos_report && it.kind.ends_with(CHAOS_MARK))).cloned().collect());
-    let mut out = String::new();
-    if !warnings.is_empty() {
-        out.push_str("ottla: the broker's last warnings:\n");
-    }
-    // Writing to a String cannot fail.
-    for (time, text) in &warnings[warnings.len().saturating_sub(WARNINGS_MAX)..] {
-        let _ = writeln!(out, "  [{time}] {text}");
-    }
-    if !failed.all().is_empty() {
-        out.push_str("ottla: the last failed requests:\n");
-    }
+    let mut failures = Vec::new();
     for (at, entry) in failed.all().iter().enumerate() {
         let [earlier, later] = [&failed.all()[..at], &failed.all()[at + 1..]]
             .map(|others| others.iter().filter(|it| it.kind == entry.kind).count());
@@ -136,12 +117,14 @@ pub fn report(logs: &[&Findings], has_chaos_report: bool) -> String {
         }
         let (head, cause) = &entry.what;
         let cause = cause.as_ref().map(|cause| format!("{CAUSE_START}{}", cause.0)).unwrap_or_default();
-        let _ = writeln!(out, "  [{}] {head}{cause}{}", entry.last, entry.times());
+        failures.push(format!("[{}] {head}{cause}{}", entry.last, entry.times()));
         if later == ALIKE_MAX - 1 && earlier > 0 {
-            let _ = writeln!(out, "    and at least {earlier} earlier with the same request type and error");
+            failures.push(format!("  and at least {earlier} earlier with the same request type and error"));
         }
     }
-    out
+    let last = warnings[warnings.len().saturating_sub(WARNINGS_MAX)..].iter();
+    Section::Warnings.render(last.map(|(time, text)| format!("[{time}] {text}")))
+        + &Section::FailedRequests.render(failures)
 }
 
 #[cfg(test)]

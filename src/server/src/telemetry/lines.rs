@@ -68,6 +68,7 @@ impl Lines {
             std::mem::swap(&mut bytes, &mut queue.bytes);
             let dropped = std::mem::take(&mut queue.dropped);
             drop(queue);
+            super::report::copy_warnings(&bytes);
             // The node keeps running when its reader is gone.
             let _ = out.write_all(&bytes).and_then(|()| out.flush());
             bytes.clear();

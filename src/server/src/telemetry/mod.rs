@@ -1,12 +1,13 @@
 //! A node's logs and metrics: where raft-rs' log goes, [`loggers`] (levels of the log), [`lines`] (their way to
-//! standard output), [`metrics`] (what is counted), [`rejections`] (the rate limit of lines about clients), [`request_log`]
-//! and [`failed_requests`] (for people who test).
+//! standard output), [`metrics`] (what is counted), [`rejections`] (the rate limit of lines about clients), [`request_log`],
+//! [`failed_requests`] and [`report`] (for people who test).
 
 pub mod failed_requests;
 pub mod lines;
 pub mod loggers;
 pub mod metrics;
 pub mod rejections;
+pub mod report;
 pub mod request_log;
 
 use slog::{Drain, Level, Logger, OwnedKVList, Record, o};

@@ -21,6 +21,7 @@ mod mark;
 mod nodes;
 mod produce;
 mod records;
+mod report;
 mod requests;
 mod reset;
 mod settings;
@@ -46,6 +47,7 @@ use ottla_chaos::Period;
 use ottla_metadata::acl::{Operation, Resource};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -60,9 +62,10 @@ const CALLS_MAX: usize = 48;
 const HOLD_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The controls and their methods, for error messages.
-const ROUTES: [(&str, &str); 16] = [
+const ROUTES: [(&str, &str); 17] = [
     ("faults", "GET, POST, DELETE"),
     ("requests", "GET"),
+    ("report", "GET"),
     ("chaos", "GET"),
     ("mark", "POST"),
     ("start", "POST"),
@@ -84,6 +87,7 @@ pub struct TestControls {
     node: Arc<Node>,
     /// The admin listeners of the other nodes, by node id.
     peers: BTreeMap<i32, String>,
+    report_dir: Option<PathBuf>,
     calls: Arc<Semaphore>,
     waits: Semaphore,
     /// The memory for reading records.
@@ -95,10 +99,11 @@ pub struct TestControls {
 }
 
 impl TestControls {
-    pub fn new(node: &Arc<Node>, peers: &[(i32, String)]) -> TestControls {
+    pub fn new(node: &Arc<Node>, peers: &[(i32, String)], report_dir: Option<&Path>) -> TestControls {
         TestControls {
             node: Arc::clone(node),
             peers: peers.iter().filter(|(id, _)| *id != node.id).cloned().collect(),
+            report_dir: report_dir.map(Path::to_owned),
             calls: Arc::new(Semaphore::new(CALLS_MAX)),
             waits: Semaphore::new(wait::WAITS_MAX),
             allowances: Allowances::new(node.config.memory_plan().available_bytes()),
@@ -139,6 +144,7 @@ impl TestControls {
             ("GET", "faults", None) => faults::list(nodes).await,
             ("DELETE", "faults", id) => faults::remove(nodes, id).await,
             ("GET", "requests", mark) => requests::list(&self.node, nodes, user, mark).await,
+            ("GET", "report", mark) => report::render(&self.node, nodes, user, mark, self.report_dir.clone()).await,
             ("GET", "chaos", None) => chaos::report(nodes, user, Period::SinceStartup).await,
             ("POST", "mark", None) => mark::set(nodes, body).await,
             ("POST", "start", None) => start::take(&self.node, user, body).await,

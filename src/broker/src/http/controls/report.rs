@@ -1,0 +1,44 @@
+//! `/control/report`: the failure report as text, which the test packages print.
+//!
+//! `text` is the complete report. `problems` omits the record activity, so it is empty if nothing went wrong.
+//! `/control/report/MARK` limits the report as `/control/requests/MARK` does. Warnings need a report directory.
+
+use super::nodes::Nodes;
+use super::requests;
+use crate::http::{Answer, Refusal, User};
+use crate::node::Node;
+use crate::telemetry::lines::LINES;
+use crate::telemetry::report::{Section, last_warnings};
+use serde_json::{Value, json};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+pub async fn render(
+    own: &Arc<Node>,
+    nodes: &mut Nodes,
+    user: &User,
+    mark: Option<&str>,
+    dir: Option<PathBuf>,
+) -> Answer {
+    let parts = requests::list(own, nodes, user, mark).await?;
+    let reading = tokio::task::spawn_blocking(move || {
+        // The last warnings of this node may still be in the log's queue.
+        LINES.finish();
+        dir.as_deref().map(last_warnings).unwrap_or_default()
+    });
+    let warnings = reading.await.map_err(|_| Refusal::stopping())?;
+    let entries = |name: &str| parts[name].as_array().into_iter().flatten().map(text_of);
+    let diagnoses = Section::Diagnoses.render(entries("diagnoses"));
+    let activity = Section::Activity.render(text_of(&parts["activity"]).lines());
+    let rest = [
+        Section::Warnings.render(warnings),
+        Section::FailedRequests.render(entries("failed")),
+        Section::Chaos.render(text_of(&parts["chaos"]).lines()),
+    ]
+    .concat();
+    Ok(json!({ "text": format!("{diagnoses}{activity}{rest}"), "problems": format!("{diagnoses}{rest}") }))
+}
+
+fn text_of(part: &Value) -> &str {
+    part["text"].as_str().unwrap_or_default()
+}
