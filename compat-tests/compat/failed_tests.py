@@ -125,14 +125,14 @@ def check_reports(said: str) -> None:
     refused = [line for line in said.splitlines() if "TOPIC_AUTHORIZATION_FAILED" in line]
     assert {name for line in refused for name in re.findall(r"client-(\w+)", line)} == set(FAILING), said
     # A runner may put lines of its own between those of a report.
-    assert said.count("Diagnoses:") == said.count(" unsafe-producer: ") == len(FAILING), said
-    activities = re.findall(r"What happened to the records:\n(.*?)Failed requests:", said, re.DOTALL)
+    assert said.count("ottla: diagnoses:") == said.count(" unsafe-producer: ") == len(FAILING), said
+    activities = re.findall(r"what happened to the records:\n(.*?)last warnings:", said, re.DOTALL)
     writers = [name for activity in activities for name in re.findall(r"client-(\w+)\S+ wrote 1 record", activity)]
     assert sorted(writers) == sorted(FAILING), said
     assert not any("earlier-client" in activity for activity in activities), said
-    assert said.count("Failed requests:") == len(FAILING), said
-    assert len(re.findall(r"Warnings and errors:\n.* WARN .*nonsense", said)) == len(FAILING), said
-    assert "] node 1 WARN" in said and "The test controls are on" not in said, said
+    assert said.count("the last failed requests:") == len(FAILING), said
+    assert len(re.findall(r"last warnings:\n.* WARN .*nonsense", said)) == len(FAILING), said
+    assert "] node 1: WARN" in said and "The test controls are on" not in said, said
 
 
 CASES = [

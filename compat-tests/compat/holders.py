@@ -10,7 +10,6 @@ On the line `end` it ends without a word to the broker.
 import contextlib
 import json
 import os
-import shlex
 import signal
 import socket
 import struct
@@ -64,16 +63,17 @@ class Holder:
 
 
 def brokers_in(directory: Path) -> list[int]:
-    """The processes whose ready file is in a directory, and those that wait to remove something there."""
-    marks = [b"%b=%b/" % (word, bytes(directory)) for word in (b"--ready-file", b'rm -rf "$0"')]
+    """The processes whose ready file is in a directory and, where /proc shows it, the janitors that use it as $TMPDIR."""
+    mark = b"--ready-file=%b/" % bytes(directory)
     if capabilities.why_no_proc():
         lines = subprocess.check_output(["ps", "-A", "-ww", "-o", "pid=", "-o", "args="]).replace(b"=", b" ").splitlines()
-        return [int(line.split()[0]) for line in lines if any(mark.replace(b"=", b" ") in line for mark in marks)]
+        return [int(line.split()[0]) for line in lines if mark.replace(b"=", b" ") in line]
     found = []
     for pid in filter(str.isdigit, os.listdir("/proc")):
         with contextlib.suppress(OSError):
             command = Path("/proc", pid, "cmdline").read_bytes().replace(b"\0", b"=")
-            if any(mark in command for mark in marks):
+            variables = Path("/proc", pid, "environ").read_bytes().replace(b"\0", b"/") if b"=janitor=" in command else b""
+            if mark in command or b"TMPDIR=%b/" % bytes(directory) in variables:
                 found.append(int(pid))
     return found
 
@@ -257,22 +257,6 @@ def controls_warn_of_nothing_and_ignore_proxies_and_the_users_admin_listener(hol
             assert done.stderr in ("", f"Picked up JAVA_TOOL_OPTIONS: {java}\n"), done
 
 
-def a_binary_without_controls_starts(holder: Holder) -> None:
-    """An older binary ignores the variables, and refuses the flags."""
-    older = holder.temporary.with_name("older-ottla")
-    older.write_text(f"""#!/bin/sh
-case "$*" in *--test-controls* | *--admin-file* | *--as-version* | *--strict* | *--schema-registry*) exit 2 ;; esac
-unset OTTLA_TEST_CONTROLS OTTLA_ADMIN_FILE
-exec {shlex.quote(str(nodes.ottla_binary()))} "$@"
-""")
-    older.chmod(0o755)
-    for kind, restart in (({}, "restart"), ({"NODES": "1"}, "restart 1")):
-        with holder.serving(OTTLA_BIN=str(older), **kind) as (program, _):
-            do(program, restart)
-            assert "has no test controls" in (said := ask(program, "clear")), said
-            do(program, "stop")
-
-
 def an_older_version_holds_also_after_a_restart(holder: Holder) -> None:
     for kind, restart in (({}, "restart"), ({"NODES": "1"}, "restart 1")):
         with holder.serving(AS_VERSION="2.8", **kind) as (program, bootstrap):
@@ -350,6 +334,6 @@ CASES = [settings_count_and_a_stop_leaves_nothing, a_killed_test_leaves_nothing,
          a_broker_that_is_down_leaves_nothing, a_refused_restart_has_the_reason, nodes_are_killed_paused_and_restarted,
          a_killed_test_leaves_nothing_of_a_cluster, a_cluster_tells_of_wrong_settings, controls_reach_a_broker_while_it_runs,
          controls_go_to_a_node_that_runs, controls_warn_of_nothing_and_ignore_proxies_and_the_users_admin_listener,
-         a_binary_without_controls_starts, an_older_version_holds_also_after_a_restart,
+         an_older_version_holds_also_after_a_restart,
          strict_mode_follows_the_option_and_then_the_variable, a_lenient_response_gives_one_notice,
          the_schema_registry_keeps_its_url_and_schemas_through_a_restart]

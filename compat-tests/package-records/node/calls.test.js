@@ -133,7 +133,7 @@ describe("records and produce", () => {
     await broker.produce("lately", { value: "misplaced" });
     const lines = [];
     await afterTest({ name: "slow", error: new Error("timeout"), diagnostic: (line) => lines.push(line) });
-    assert.match(lines.join("\n"), /Still waiting for records:\n  Expected 1 record in topic "late", but found 0 so far\..*lately/s);
+    assert.match(lines.join("\n"), /still waiting for records:\n  Expected 1 record in topic "late", but found 0 so far\..*lately/s);
     await broker.produce("late", { value: "v" });
     await waiting;
   });

@@ -27,8 +27,8 @@ test("the variable enables chaos, and its seed survives a restart", async (t) =>
   t.after(() => Promise.all([broker.stop(), calm.stop()]));
   await broker.restart();
   assert.equal((await chaosOf(broker.adminUrl)).seed, 7);
-  assert.match(await broker.report(), /Chaos:\n.+\n  To repeat this run, set OTTLA_CHAOS=7$/s);
-  assert.doesNotMatch(await calm.report(), /Chaos/);
+  assert.match(await broker.report(), /ottla: chaos:\n.+\nTo repeat this run, set OTTLA_CHAOS=7$/s);
+  assert.doesNotMatch(await calm.report(), /chaos/i);
   await assert.rejects(start({}, { chaos: -1 }), /chaos is -1/);
 });
 

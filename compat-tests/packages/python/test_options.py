@@ -122,4 +122,18 @@ def test_a_report_says_when_it_has_nothing_and_when_it_knows_nothing():
     with ottla.Broker() as broker:
         assert broker.report() == "No warnings and no failed requests."
         broker.kill()
-        assert "unknown: no broker runs" in broker.report()
+        assert "there is no report (no broker runs" in broker.report()
+        assert broker.log().splitlines()[-1] in broker.report()
+
+
+def test_a_report_keeps_the_warnings_from_before_a_restart():
+    with pytest.warns(UserWarning, match="nonsense"), ottla.Broker({"nonsense": 1}) as broker:
+        assert broker.report().count("nonsense") == 1
+        broker.restart()
+        assert broker.report().count("nonsense") == 2
+
+
+def test_a_report_has_the_warnings_of_a_killed_node():
+    with pytest.warns(UserWarning, match="nonsense"), ottla.Cluster(3, {"nonsense": 1}) as cluster:
+        cluster.kill(3)
+        assert "] node 3: WARN These configurations '[nonsense]'" in cluster.report()

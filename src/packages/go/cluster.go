@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 )
 
@@ -20,9 +19,7 @@ type Cluster struct {
 	*Controls
 	*reporter
 
-	directory      string
-	process        *process
-	warningsAtStop atomic.Pointer[[]string]
+	process *process
 }
 
 // StartCluster returns an empty cluster that serves until the test ends. If it cannot, the test fails with the reason.
@@ -59,8 +56,9 @@ func (o Options) NewCluster(nodes int, settings Settings) (*Cluster, error) {
 		return nil, err
 	}
 	id := newID()
-	words := append([]string{"cluster", "--nodes=" + strconv.Itoa(nodes)}, o.flags(id, chaos, "0")...)
-	process, err := serve(id, settings, &output{}, "", words...)
+	words := append([]string{"cluster", "--nodes=" + strconv.Itoa(nodes)}, o.flags(chaos, "0")...)
+	log := &output{}
+	process, err := serve(id, settings, log, "", words...)
 	if err != nil {
 		return nil, err
 	}
@@ -68,13 +66,12 @@ func (o Options) NewCluster(nodes int, settings Settings) (*Cluster, error) {
 		BootstrapServers:  process.address,
 		SchemaRegistryURL: process.registryURL,
 		Controls:          newControls(process.adminURLs),
-		directory:         id.directory(),
 		process:           process,
 	}
 	if o.Seed != "" {
 		c.starts.replaceAll(c.askStart())
 	}
-	c.reporter = &reporter{address: process.address, controls: c.Controls, warnings: c.warningsOfNodes, chaos: chaos}
+	c.reporter = &reporter{address: process.address, controls: c.Controls, directory: id.directory(), output: log, chaos: chaos}
 	return c, nil
 }
 
@@ -102,13 +99,7 @@ func (c *Cluster) Restart(node int) error { return c.ask("restart", node) }
 
 // Stop ends all nodes and removes their data. A second call does nothing.
 func (c *Cluster) Stop() {
-	log, _ := c.Log(1) // there is none at a second call
-	for _, line := range strings.SplitAfter(log, "\n") {
-		showSetupWarning(line)
-	}
 	c.beforeStop()
-	warnings := c.warningsOfNodes()
-	c.warningsAtStop.Store(&warnings)
 	for at := range c.urls {
 		c.setSilent(at+1, true)
 		if log, err := c.Log(at + 1); err == nil {
@@ -116,21 +107,6 @@ func (c *Cluster) Stop() {
 		}
 	}
 	c.process.stop()
-}
-
-func (c *Cluster) warningsOfNodes() (lines []string) {
-	if kept := c.warningsAtStop.Load(); kept != nil {
-		return *kept
-	}
-	for at := range strings.Split(c.BootstrapServers, ",") {
-		log, _ := c.Log(at + 1) // a node without a log has no warnings
-		for _, line := range warningsIn(log) {
-			lines = append(lines, strings.Replace(line, "] ", fmt.Sprintf("] node %d ", at+1), 1))
-		}
-	}
-	timeOf := func(line string) string { return line[:strings.Index(line, "]")] }
-	slices.SortStableFunc(lines, func(one, other string) int { return strings.Compare(timeOf(one), timeOf(other)) })
-	return lines
 }
 
 func (c *Cluster) ask(action string, node int) error {

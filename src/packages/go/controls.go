@@ -330,9 +330,6 @@ func (c *Controls) runningURL() string {
 func (c *Controls) post(path string, body fields) error { return c.call("POST", path, body, nil) }
 
 func (c *Controls) call(method, path string, body, answer any) (err error) {
-	if len(c.urls) == 0 {
-		return errors.New("this ottla has no test controls: OTTLA_BIN or the PATH names an older binary")
-	}
 	c.mu.Lock()
 	url, user, password := c.runningURL(), c.user, c.password
 	c.mu.Unlock()

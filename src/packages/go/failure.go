@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -15,75 +16,46 @@ import (
 )
 
 const (
-	warningsMax = 20
-	holdDefault = 10 * time.Minute
+	warningsMax    = 20
+	outputLinesMax = 10
+	holdDefault    = 10 * time.Minute
 	// A wait for the user ends this long before go test's -timeout, whose panic would hide the failure.
 	deadlineMargin = 10 * time.Second
 	// Without a mark, a report covers the time since startup or the last reset.
 	noMark = 0
 )
 
-var (
-	warningPattern = regexp.MustCompile(`(?m)^\[[^\]\n]*\] (?:WARN|ERROR) .*`)
-	holdPattern    = regexp.MustCompile(`^[0-9]{1,6}[smh]$`)
-)
+var holdPattern = regexp.MustCompile(`^[0-9]{1,6}[smh]$`)
 
 // reporter is what a failed test shows of a Broker or Cluster.
 type reporter struct {
-	address  string
-	controls *Controls
-	warnings func() []string
-	chaos    chaos
+	address   string
+	controls  *Controls
+	directory string
+	output    *output
+	chaos     chaos
 
 	watchers       atomic.Int32 // the tests that may still ask for a report
-	requestsAtStop atomic.Pointer[requests]
+	reportAtStop   atomic.Pointer[report]
+	warningsAtStop atomic.Pointer[[]string]
 	// Set once a node was killed, paused, restarted or stopped, because its count of faults is then lost or out of reach.
 	skipsFaultCount atomic.Bool
 }
 
-// requests is the response of /control/requests. An older binary reports neither diagnoses nor activity.
-type requests struct {
-	Diagnoses, Failed []entry
-	Activity, Chaos   entry
-}
-
-type entry struct{ Text string }
+// report is the response of /control/report.
+type report struct{ Text, Problems string }
 
 // Report returns the diagnoses, last warnings and failed requests. Call it before Stop.
 func (r *reporter) Report() string {
-	response := *r.askRequests(noMark)
 	// Tests compare this text to check that nothing went wrong, so it omits the activity, which is never empty.
-	response.Activity = entry{}
-	return r.render(&response)
+	return r.finish(r.askReport(noMark).Problems)
 }
 
-func (r *reporter) render(response *requests) string {
-	var parts []string
-	if len(response.Diagnoses) > 0 {
-		parts = append(parts, section("Diagnoses:", response.Diagnoses))
-	}
-	if text := strings.TrimSpace(response.Activity.Text); text != "" {
-		parts = append(parts, "What happened to the records:\n  "+strings.ReplaceAll(text, "\n", "\n  "))
-	}
-	if len(response.Failed) > 0 {
-		parts = append(parts, section("Failed requests:", response.Failed))
-	}
-	if warnings := r.warnings(); len(warnings) > 0 {
-		parts = append(parts, "Warnings and errors:\n  "+strings.Join(warnings[max(len(warnings)-warningsMax, 0):], "\n  "))
-	}
+func (r *reporter) finish(text string) string {
 	if r.chaos.isOn() {
-		text := strings.TrimSpace(strings.TrimSpace(response.Chaos.Text) + "\n" + r.chaos.howToRepeat())
-		parts = append(parts, "Chaos:\n  "+strings.ReplaceAll(text, "\n", "\n  "))
+		text += r.chaos.howToRepeat()
 	}
-	return cmp.Or(strings.Join(parts, "\n"), "No warnings and no failed requests.")
-}
-
-func section(title string, entries []entry) string {
-	lines := []string{title}
-	for _, each := range entries {
-		lines = append(lines, each.Text)
-	}
-	return strings.Join(lines, "\n  ")
+	return cmp.Or(strings.TrimSpace(text), "No warnings and no failed requests.")
 }
 
 // ReportOnFailure logs the report at the end of a test that has failed, and with $OTTLA_UI_ON_FAILURE waits while the
@@ -95,7 +67,7 @@ func (r *reporter) ReportOnFailure(t testing.TB) {
 	r.reportOnFailureSince(t, r.mark())
 }
 
-// mark returns the broker's mark for this moment. An older binary has no marks.
+// mark returns the broker's mark for this moment.
 func (r *reporter) mark() int64 {
 	var response struct{ Mark int64 }
 	// A paused node would delay every test by seconds.
@@ -112,18 +84,20 @@ func (r *reporter) reportOnFailureSince(t testing.TB, mark int64) {
 		t.Helper()
 		defer r.watchers.Add(-1)
 		if t.Failed() {
-			t.Logf("ottla at %s\n%s", r.address, r.render(r.askRequests(mark)))
+			t.Logf("ottla at %s\n%s", r.address, r.finish(r.askReport(mark).Text))
 			r.hold(t)
 		}
 	})
 }
 
-// beforeStop keeps the diagnoses and failed requests for a test that stops its broker itself, as with defer.
+// beforeStop keeps the report for a test that stops its broker itself, as with defer.
 func (r *reporter) beforeStop() {
 	// A paused node would delay the response by seconds, also for a test that passes.
 	if r.watchers.Load() > 0 && r.controls.allRun() {
-		r.requestsAtStop.Store(r.askRequests(noMark))
+		r.reportAtStop.Store(r.askReport(noMark))
 	}
+	warnings := r.warnings()
+	r.warningsAtStop.Store(&warnings)
 	r.warnIfNoFault()
 }
 
@@ -140,19 +114,39 @@ func (r *reporter) warnIfNoFault() {
 	}
 }
 
-func (r *reporter) askRequests(mark int64) *requests {
-	if kept := r.requestsAtStop.Load(); kept != nil {
+func (r *reporter) askReport(mark int64) *report {
+	if kept := r.reportAtStop.Load(); kept != nil {
 		return kept
 	}
-	path := "requests"
+	path := "report"
 	if mark != noMark {
-		path = fmt.Sprintf("requests/%d", mark)
+		path = fmt.Sprintf("report/%d", mark)
 	}
-	var response requests
+	var response report
 	if err := r.controls.call("GET", path, nil, &response); err != nil {
-		return &requests{Failed: []entry{{"unknown: " + err.Error()}}}
+		lines := []string{fmt.Sprintf("ottla: there is no report (%v). The last warnings, and the end of the output:", err)}
+		lines = append(append(lines, r.warnings()...), lastLines(r.output.String(), outputLinesMax)...)
+		text := strings.Join(lines, "\n  ") + "\n"
+		return &report{text, text}
 	}
 	return &response
+}
+
+func (r *reporter) warnings() []string {
+	if kept := r.warningsAtStop.Load(); kept != nil {
+		return *kept
+	}
+	text, _ := os.ReadFile(filepath.Join(r.directory, "warnings")) // missing until a node has logged a warning
+	return lastLines(string(text), warningsMax)
+}
+
+func lastLines(text string, count int) []string {
+	lines := linesOf(text)
+	return lines[max(len(lines)-count, 0):]
+}
+
+func linesOf(text string) []string {
+	return strings.FieldsFunc(text, func(letter rune) bool { return letter == '\n' })
 }
 
 // hold shows where the web UI is, and waits for Enter or the time. Ctrl-C ends go test.
@@ -212,13 +206,4 @@ func holdDuration() (time.Duration, error) {
 		return 0, fmt.Errorf("OTTLA_UI_ON_FAILURE is %q: expected 1, 0, or a time such as 30s or 5m", value)
 	}
 	return time.ParseDuration(word)
-}
-
-func warningsIn(log string) (lines []string) {
-	for _, line := range warningPattern.FindAllString(log, -1) {
-		if !strings.Contains(line, "] WARN The test controls are on") {
-			lines = append(lines, line)
-		}
-	}
-	return lines
 }

@@ -43,15 +43,14 @@ type Options struct {
 	NoStrict bool
 }
 
-// flags returns flags rather than environment variables, so that an older binary rejects them.
-func (o Options) flags(id id, chaos chaos, registryPort string) []string {
+func (o Options) flags(chaos chaos, registryPort string) []string {
 	flags := chaos.flags()
 	if o.AsVersion != "" {
 		flags = append(flags, "--as-version="+o.AsVersion)
 	}
 	// A registry that the seed has enabled keeps its port at a restart.
 	if o.SchemaRegistry || cmp.Or(registryPort, "0") != "0" {
-		flags = append(flags, "--schema-registry="+registryPort, "--schema-registry-file="+id.registryFile())
+		flags = append(flags, "--schema-registry="+registryPort)
 	}
 	for _, topic := range strings.Fields(o.Topics) {
 		flags = append(flags, "--topic="+topic)
@@ -127,7 +126,7 @@ func (o Options) New(settings Settings) (*Broker, error) {
 	}
 	b := &Broker{id: newID(), options: o, settings: Settings{"listeners": "PLAINTEXT://127.0.0.1:0"}}
 	maps.Copy(b.settings, settings)
-	process, err := serve(b.id, b.settings, &b.log, "0", o.flags(b.id, chaos, "0")...)
+	process, err := serve(b.id, b.settings, &b.log, "0", o.flags(chaos, "0")...)
 	if err != nil {
 		return nil, err
 	}
@@ -136,8 +135,7 @@ func (o Options) New(settings Settings) (*Broker, error) {
 	if o.Seed != "" {
 		b.starts.replaceAll(b.askStart())
 	}
-	warnings := func() []string { return warningsIn(b.Log()) }
-	b.reporter = &reporter{address: process.address, controls: b.Controls, warnings: warnings, chaos: chaos}
+	b.reporter = &reporter{address: process.address, controls: b.Controls, directory: b.id.directory(), output: &b.log, chaos: chaos}
 	return b, nil
 }
 
@@ -165,8 +163,8 @@ func (b *Broker) Restart() error {
 	if strings.Contains(b.settings["listeners"], ":0") {
 		port = []string{"--port", b.BootstrapServers[strings.LastIndex(b.BootstrapServers, ":")+1:]}
 	}
-	adminPort := cmp.Or(b.AdminURL[strings.LastIndex(b.AdminURL, ":")+1:], "0")
-	flags := b.options.flags(b.id, b.chaos, b.SchemaRegistryURL[strings.LastIndex(b.SchemaRegistryURL, ":")+1:])
+	adminPort := b.AdminURL[strings.LastIndex(b.AdminURL, ":")+1:]
+	flags := b.options.flags(b.chaos, b.SchemaRegistryURL[strings.LastIndex(b.SchemaRegistryURL, ":")+1:])
 	process, err := serve(b.id, b.settings, &b.log, adminPort, append(flags, port...)...)
 	b.process = process
 	if err == nil {
@@ -197,7 +195,7 @@ func (b *Broker) kill() (err error) {
 	}
 	// A broker that is down cannot remove its data when this process ends. The janitor does so at the end of its input.
 	if b.janitor == nil {
-		janitor := janitorCommand(b.id)
+		janitor := command(binary(), "janitor", string(b.id))
 		if b.janitorInput, err = janitor.StdinPipe(); err != nil {
 			return err
 		}

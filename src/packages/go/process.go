@@ -67,10 +67,9 @@ func serve(id id, settings Settings, log *output, adminPort string, words ...str
 		words = append(words, "--override="+key+"="+value)
 	}
 	p := &process{cmd: command(binary(), words...), ended: make(chan struct{})}
-	// Variables, not flags, so that an older binary starts too.
 	adminFile := filepath.Join(id.directory(), "admin")
 	p.cmd.Env = append(p.cmd.Env, "OTTLA_TEST_CONTROLS=1", "OTTLA_ADMIN_FILE="+adminFile, "OTTLA_UI="+ui)
-	p.cmd.Env = append(p.cmd.Env, "OTTLA_SCHEMA_REGISTRY_FILE="+id.registryFile())
+	p.cmd.Env = append(p.cmd.Env, "OTTLA_SCHEMA_REGISTRY_FILE="+id.registryFile(), "OTTLA_REPORT_DIR="+id.directory())
 	if adminPort != "" {
 		p.cmd.Env = append(p.cmd.Env, "OTTLA_ADMIN_LISTENER="+adminPort)
 	}
@@ -88,6 +87,10 @@ func serve(id id, settings Settings, log *output, adminPort string, words ...str
 	}
 	if urls, err := os.ReadFile(id.registryFile()); err == nil {
 		p.registryURL = strings.TrimSpace(string(urls))
+	}
+	warnings, _ := os.ReadFile(filepath.Join(id.directory(), "startup-warnings"))
+	for _, line := range linesOf(string(warnings)) {
+		fmt.Fprintln(os.Stderr, "ottla:", line)
 	}
 	return p, nil
 }
@@ -140,17 +143,9 @@ func (p *process) run(spawned chan<- error, log *output) {
 		var line string
 		line, err = lines.ReadString('\n')
 		log.add(line)
-		showSetupWarning(line)
 		showNotice(line)
 	}
 	_ = p.cmd.Wait() // the outcome is in ProcessState
-}
-
-// showSetupWarning shows a line about an unknown setting, which a passing test would hide.
-func showSetupWarning(line string) {
-	if strings.Contains(line, "is no key of a broker") || strings.Contains(line, "were supplied but are not used") {
-		fmt.Fprint(os.Stderr, "ottla: ", line)
-	}
 }
 
 func (p *process) waitFor(readyFile string) error {

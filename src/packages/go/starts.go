@@ -42,7 +42,7 @@ func (c *Controls) completeStarts() {
 	}
 }
 
-// askStartOr does not fail, because the test must run even if the binary is too old, or a login is missing.
+// askStartOr does not fail, because the test must run even if a login is missing.
 func (c *Controls) askStartOr(fallback string, body fields) string {
 	var response struct{ Start string }
 	// A paused node would delay every test by seconds.

@@ -21,11 +21,6 @@ func prepareStop(server *exec.Cmd) (func() error, error) {
 	return func() error { return server.Process.Signal(syscall.SIGTERM) }, nil
 }
 
-// janitorCommand does the same as `ottla janitor`, which an older binary lacks.
-func janitorCommand(id id) *exec.Cmd {
-	return command("/bin/sh", "-c", `trap "" HUP INT TERM; read line; [ "$line" = keep ] || rm -rf "$0"`, id.directory())
-}
-
 func openTerminal() (io.Reader, io.Writer, error) {
 	file, err := os.OpenFile("/dev/tty", os.O_RDWR, 0)
 	return file, file, err

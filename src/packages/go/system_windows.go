@@ -30,8 +30,6 @@ func prepareStop(server *exec.Cmd) (func() error, error) {
 	return input.Close, nil
 }
 
-func janitorCommand(id id) *exec.Cmd { return command(binary(), "janitor", string(id)) }
-
 func openTerminal() (io.Reader, io.Writer, error) {
 	keys, err := os.OpenFile("CONIN$", os.O_RDWR, 0)
 	if err != nil {

@@ -46,7 +46,6 @@ function connect(urls, runs, hasPausedNode = () => false) {
 
   /** @type {(method: string, path: string, fields?: object) => Promise<any>} */
   async function call(method, path, fields) {
-    if (urls.length === 0) throw new Error("this ottla has no test controls: OTTLA_BIN names an older binary");
     const url = runningUrl();
     if (!url) throw new Error("no broker runs that could take a test control");
     const body = fields && JSON.stringify(inSnakeCase(fields));
@@ -83,7 +82,7 @@ function connect(urls, runs, hasPausedNode = () => false) {
 
   /** @param {string} [complete] An incomplete start. */
   async function takeStart(complete) {
-    // A paused node would delay every test by seconds. The test must run even without a login, or with an older binary.
+    // A paused node would delay every test by seconds. The test must run even without a login.
     const response = hasPausedNode() ? undefined : await call("POST", "start", { complete }).catch(() => undefined);
     start = response?.start ?? complete ?? UNKNOWN;
   }
@@ -188,22 +187,11 @@ function connect(urls, runs, hasPausedNode = () => false) {
   };
   /** @type {() => Promise<number>} */
   const mark = async () => (await call("POST", "mark", {})).mark;
-  /** @param {number} [since] A result of `mark`. */
-  async function requests(since) {
-    // An older binary reports neither diagnoses nor activity.
-    /** @typedef {{text: string}} Entry */
-    /** @type {{diagnoses?: Entry[], activity?: Entry, failed: Entry[], chaos?: Entry}} */
-    const { diagnoses = [], activity, failed, chaos } = await call("GET", since ? `requests/${since}` : "requests");
-    return {
-      diagnoses: diagnoses.map((each) => each.text),
-      activity: activity?.text.trimEnd().split("\n"),
-      failed: failed.map((each) => each.text),
-      chaos: chaos?.text.trimEnd().split("\n"),
-    };
-  }
+  /** @type {(mark?: number) => Promise<{text: string, problems: string}>} */
+  const fetchReport = (since) => call("GET", since ? `report/${since}` : "report");
   /** @type {() => Promise<{count: number, text: string}>} */
   const chaosSinceStartup = () => call("GET", "chaos");
-  const forReports = { runningUrl, allRun, mark, moveStart, requests, explainPending, chaosSinceStartup };
+  const forReports = { runningUrl, allRun, mark, moveStart, fetchReport, explainPending, chaosSinceStartup };
   return { controls, moves, completeStart, ...forReports };
 }
 

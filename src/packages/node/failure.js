@@ -1,13 +1,14 @@
 // What a failed test shows of its brokers: a report and, with $OTTLA_UI_ON_FAILURE, the web UI.
 "use strict";
 
-const { writeSync } = require("node:fs");
+const { readFileSync, writeSync } = require("node:fs");
+const { join } = require("node:path");
 // Not the global ones, which tests replace with fake timers.
 const { setTimeout, clearTimeout } = require("node:timers");
 const { system } = require("./system");
 
 const WARNINGS_MAX = 20;
-const WARNING = /^\[[^\]\n]*\] (?:WARN|ERROR) (?!The test controls are on).*/gm;
+const OUTPUT_LINES_MAX = 10;
 const HOLD_SECONDS = 600;
 // What the hook may take besides the time for the web UI.
 const REPORT_MS = 180_000;
@@ -40,21 +41,21 @@ const runningTests = new Set();
 let startsMoved;
 
 /**
- * Makes a broker or cluster known to the hook of `reportFailures`.
+ * Shows the startup warnings of a broker or cluster, and makes it known to the hook of `reportFailures`.
  * @param {string} address
  * @param {ReturnType<typeof import("./controls").connect>} admin
- * @param {() => string[]} warnings
+ * @param {string} directory
+ * @param {() => string} output
  * @param {string} [howToRepeat] The last line of the chaos report, or undefined without chaos.
  */
-function watch(address, admin, warnings, howToRepeat) {
-  const { runningUrl, allRun, mark, moveStart, requests, explainPending, chaosSinceStartup } = admin;
-  /** @typedef {{pending?: string[], diagnoses: string[], activity?: string[], failed: string[], chaos?: string[]}} Requests */
-  /** @type {(since?: number) => Promise<Requests>} */
-  const askRequests = (since) =>
-    requests(since).catch((error) => ({ diagnoses: [], failed: [`unknown: ${error.message}`] }));
+function watch(address, admin, directory, output, howToRepeat) {
+  const { runningUrl, allRun, mark, moveStart, fetchReport, explainPending, chaosSinceStartup } = admin;
+  for (const line of readLines(directory, "startup-warnings")) process.emitWarning(`ottla: ${line}`);
   let isFaultCountComplete = true;
-  /** @type {Requests | undefined} */
-  let requestsAtStop;
+  /** @type {{text: string, problems: string} | undefined} */
+  let reportAtStop;
+  /** @type {string[] | undefined} */
+  let warningsAtStop;
   /**
    * Tests can be concurrent or nested, so each has its own mark.
    * @type {WeakMap<object, number | undefined>}
@@ -63,33 +64,40 @@ function watch(address, admin, warnings, howToRepeat) {
 
   /** @param {object} test */
   async function markStartOf(test) {
-    // A paused node would delay every test by seconds, and an older binary has no marks.
+    // A paused node would delay every test by seconds, and a login may be missing.
     marks.set(test, allRun() ? await mark().catch(() => undefined) : undefined);
   }
 
   /** @param {object} test */
   async function reportOf(test) {
-    return render(requestsAtStop ?? { pending: await explainPending(), ...(await askRequests(marks.get(test))) });
+    return finish((reportAtStop ?? (await askWithPending(marks.get(test)))).text);
   }
 
   /** Tests compare this text to check that nothing went wrong, so it omits the activity, which is never empty. */
   async function report() {
-    return render({ ...(requestsAtStop ?? (await askRequests())), activity: [], pending: [] });
+    return finish((reportAtStop ?? (await ask())).problems);
   }
 
-  /** @param {Requests} response */
-  function render({ pending = [], diagnoses, activity = [], failed, chaos = [] }) {
-    const parts = {
-      "Still waiting for records:": pending,
-      "Diagnoses:": diagnoses,
-      "What happened to the records:": activity,
-      "Failed requests:": failed,
-      "Warnings and errors:": warnings().slice(-WARNINGS_MAX),
-      "Chaos:": howToRepeat ? [...chaos, howToRepeat] : [],
-    };
-    const filled = Object.entries(parts).filter(([, lines]) => lines.length > 0);
-    const text = filled.map(([title, lines]) => [title, ...lines].join("\n  ")).join("\n");
-    return text || "No warnings and no failed requests.";
+  /** @param {string} text */
+  function finish(text) {
+    return (text + (howToRepeat ?? "")).trimEnd() || "No warnings and no failed requests.";
+  }
+
+  /** @param {number} [since] */
+  function ask(since) {
+    return fetchReport(since).catch((error) => {
+      const warnings = (warningsAtStop ?? readLines(directory, "warnings")).slice(-WARNINGS_MAX);
+      const heading = `ottla: there is no report (${error.message}). The last warnings, and the end of the output:`;
+      const text = section(heading, [...warnings, ...linesOf(output()).slice(-OUTPUT_LINES_MAX)]);
+      return { text, problems: text };
+    });
+  }
+
+  /** @param {number} [since] */
+  async function askWithPending(since) {
+    const pending = await explainPending();
+    const { text, problems } = await ask(since);
+    return { text: pending.length > 0 ? section("ottla: still waiting for records:", pending) + text : text, problems };
   }
 
   async function beforeStop() {
@@ -98,7 +106,8 @@ function watch(address, admin, warnings, howToRepeat) {
     // With `await using` or `finally`, a test stops its broker before the runner hears of the failure.
     if (!hasHook || !server.isNew) servers.delete(server);
     // A paused node would delay the response by seconds, also for a test that passes.
-    else if (allRun()) requestsAtStop = { pending: await explainPending(), ...(await askRequests()) };
+    else if (allRun()) reportAtStop = await askWithPending();
+    warningsAtStop = readLines(directory, "warnings");
     if (howToRepeat && isFaultCountComplete) await warnIfNoFault();
   }
 
@@ -183,9 +192,19 @@ function failureOf(context) {
   return test?.errors?.length ? said(test.name, test.errors.flat()[0]) : undefined;
 }
 
-/** @param {string} log */
-function warningsIn(log) {
-  return [...(log.match(WARNING) ?? [])];
+/** @type {(heading: string, lines: string[]) => string} */
+const section = (heading, lines) => `${[heading, ...lines].join("\n  ")}\n`;
+
+/** @type {(text: string) => string[]} */
+const linesOf = (text) => text.split("\n").filter(Boolean);
+
+/** @type {(directory: string, name: string) => string[]} */
+function readLines(directory, name) {
+  try {
+    return linesOf(readFileSync(join(directory, name), "utf8"));
+  } catch {
+    return [];
+  }
 }
 
 /** For how long a failed test keeps its brokers running. */
@@ -230,4 +249,4 @@ function promptIfTerminal(text) {
   }
 }
 
-module.exports = { holdSeconds, reportFailures, warningsIn, watch };
+module.exports = { holdSeconds, reportFailures, watch };

@@ -12,15 +12,13 @@ const { setTimeout, clearTimeout } = require("node:timers");
 const { promisify } = require("node:util");
 const { chooseChaos } = require("./chaos");
 const { connect } = require("./controls");
-const { holdSeconds, reportFailures, warningsIn, watch } = require("./failure");
+const { holdSeconds, reportFailures, watch } = require("./failure");
 const { flagsOf } = require("./options");
 const { packed } = require("./packed");
 const { showNotice } = require("./strict");
 const { system } = require("./system");
 
 const PATIENCE_MS = 60_000;
-// What the broker logs about an unknown setting.
-const SETUP_WARNING = /is no key of a broker|were supplied but are not used/;
 
 /** @type {typeof import("./index").binary} */
 function binary() {
@@ -35,7 +33,7 @@ async function start(settings = {}, options = {}) {
   const all = { listeners: "PLAINTEXT://127.0.0.1:0", ...settings };
   let running = await serve(flags, id, all, options.schemaRegistry ? "0" : "", "0");
   const { schemaRegistryUrl } = running;
-  const adminUrl = running.adminUrls[0] ?? "";
+  const adminUrl = running.adminUrls[0];
   const bootstrapServers = running.address;
   const port = `${all.listeners}`.includes(":0") ? [`--port=${bootstrapServers.split(":").at(-1)}`] : [];
   let earlierLog = "";
@@ -46,13 +44,12 @@ async function start(settings = {}, options = {}) {
   const log = () => earlierLog + running.log();
   const admin = connect(running.adminUrls, () => isRunning);
   if (options.seed !== undefined) await admin.moveStart();
-  const warnings = () => warningsIn(log());
-  const { report, beforeStop, forgetFaultCount } = watch(bootstrapServers, admin, warnings, chaos?.howToRepeat);
+  const { report, beforeStop, forgetFaultCount } = watch(bootstrapServers, admin, directory, log, chaos?.howToRepeat);
 
   async function kill() {
     if (isStopped) throw new Error("the broker is stopped, and its data are removed");
     // A broker that is down cannot remove its data when this process ends.
-    janitor ??= await run(...system.janitorCommand(binary(), id, directory));
+    janitor ??= await run(binary(), ["janitor", id]);
     isRunning = false;
     forgetFaultCount();
     await running.end("SIGKILL");
@@ -60,7 +57,7 @@ async function start(settings = {}, options = {}) {
 
   async function restart() {
     await kill();
-    const adminPort = adminUrl.split(":").at(-1) || "0";
+    const adminPort = adminUrl.split(":").at(-1);
     const registryPort = schemaRegistryUrl.split(":").at(-1) ?? "";
     const words = [...flags, ...port];
     const next = await serve(words, id, all, registryPort, adminPort).catch(async (error) => {
@@ -113,7 +110,7 @@ async function startCluster(nodes = 3, settings = {}, options = {}) {
   const chaos = chooseChaos(options);
   const words = ["cluster", `--nodes=${nodes}`, ...flagsOf(settings, options), ...(chaos?.flags ?? [])];
   const registryPort = options.schemaRegistry ? "0" : "";
-  const { address, adminUrls, schemaRegistryUrl, end } = await serve(words, id, settings, registryPort);
+  const { address, adminUrls, schemaRegistryUrl, log: output, end } = await serve(words, id, settings, registryPort);
   const runningNodes = new Set(adminUrls.map((_, at) => at + 1));
   /** @type {Set<number>} */
   const pausedNodes = new Set();
@@ -132,19 +129,9 @@ async function startCluster(nodes = 3, settings = {}, options = {}) {
   };
   const hasLog = (/** @type {number} */ node) => existsSync(join(directory, `node-${node}`, "log"));
   const logged = () => address.split(",").map((_, at) => at + 1).filter(hasLog);
-  /** @type {string[] | undefined} */
-  let warningsAtStop;
-  function warnings() {
-    if (warningsAtStop) return warningsAtStop;
-    const lines = logged().flatMap((node) => warningsIn(log(node)).map((line) => line.replace("] ", `] node ${node} `)));
-    // Each line begins with its time.
-    return lines.sort((one, other) => one.split("]")[0].localeCompare(other.split("]")[0]));
-  }
-  const { report, beforeStop, forgetFaultCount } = watch(address, admin, warnings, chaos?.howToRepeat);
+  const { report, beforeStop, forgetFaultCount } = watch(address, admin, directory, output, chaos?.howToRepeat);
   async function stop() {
-    if (hasLog(1)) showSetupWarnings(log(1));
     logged().map(log).forEach(showNotice);
-    warningsAtStop = warnings();
     await beforeStop();
     runningNodes.clear();
     await end("SIGTERM");
@@ -170,12 +157,12 @@ function newDirectory() {
  * @param {string} [adminListener] A cluster chooses its admin ports itself.
  */
 async function serve(words, id, settings, registryPort, adminListener) {
-  const adminFile = join(tmpdir(), `ottla-${id}`, "admin");
-  const registryFile = join(tmpdir(), `ottla-${id}`, "schema-registry");
-  // Variables, not flags, so that an older binary starts too.
+  const directory = join(tmpdir(), `ottla-${id}`);
+  const [adminFile, registryFile] = [join(directory, "admin"), join(directory, "schema-registry")];
   const variables = {
     ...system.serverVariables,
     OTTLA_TEST_CONTROLS: "1",
+    OTTLA_REPORT_DIR: directory,
     OTTLA_ADMIN_FILE: adminFile,
     OTTLA_SCHEMA_REGISTRY_FILE: registryFile, // The seed can enable the registry too.
     OTTLA_ADMIN_LISTENER: adminListener,
@@ -183,13 +170,12 @@ async function serve(words, id, settings, registryPort, adminListener) {
   };
   const readyFile = join(tmpdir(), `ottla-${id}.ready`);
   const flags = ["--ephemeral", `--ephemeral-id=${id}`, "--stop-with-parent", `--ready-file=${readyFile}`];
-  if (registryPort) flags.push(`--schema-registry=${registryPort}`, `--schema-registry-file=${registryFile}`);
+  if (registryPort) flags.push(`--schema-registry=${registryPort}`);
   const overrides = Object.entries(settings).map(([key, value]) => `--override=${key}=${value}`);
   const program = binary();
   const { child, log, end } = await run(program, [...words, ...flags, ...overrides], variables).catch((cause) => {
     throw new Error(`${program} cannot be run (OTTLA_BIN names the binary): ${cause.message}`, { cause });
   });
-  child.once("close", () => showSetupWarnings(log()));
   createInterface({ input: child.stdout }).on("line", showNotice);
   let address;
   // Fake timers leave this clock alone. Sleeps cannot be counted instead, because each takes up to 16 ms on Windows.
@@ -203,7 +189,7 @@ async function serve(words, id, settings, registryPort, adminListener) {
     }
     await new Promise((resolve) => setTimeout(resolve, 1));
   }
-  const adminUrls = existsSync(adminFile) ? readFileSync(adminFile, "utf8").trim().split(",") : [];
+  const adminUrls = readFileSync(adminFile, "utf8").trim().split(",");
   const schemaRegistryUrl = existsSync(registryFile) ? readFileSync(registryFile, "utf8").trim() : "";
   return { address, adminUrls, schemaRegistryUrl, log, end };
 }
@@ -259,11 +245,6 @@ async function run(program, args, variables) {
 function environment() {
   const { OTTLA_LOG, PATH, TZ } = process.env;
   return { OTTLA_LOG, PATH, TZ, ...system.variables() };
-}
-
-/** @param {string} log */
-function showSetupWarnings(log) {
-  for (const line of log.split("\n").filter((line) => SETUP_WARNING.test(line))) process.emitWarning(`ottla: ${line}`);
 }
 
 module.exports = { binary, reportFailures, start, startCluster };

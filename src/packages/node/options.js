@@ -9,7 +9,6 @@ const { isStrict } = require("./strict");
 const OF_START = ["asVersion", "schemaRegistry", "topics", "seed", "ui", "chaos", "chaosOnly", "strict"];
 
 /**
- * Flags, not variables, so that an older binary refuses them.
  * @param {import("./index").Settings} settings
  * @param {import("./index").Options} options
  */

@@ -11,15 +11,10 @@ const { ReadStream, WriteStream, isatty } = require("node:tty");
  * @property {() => NodeJS.ProcessEnv} variables What every child needs in its environment.
  * @property {NodeJS.ProcessEnv} serverVariables What `requestStop` needs in the server's environment.
  * @property {(server: import("node:child_process").ChildProcess) => void} requestStop
- * @property {(binary: string, id: string, directory: string) => [string, string[]]} janitorCommand
- *   A janitor removes the directory at the end of its input, unless it reads the line "keep".
  * @property {NodeJS.Signals[]} forwardedSignals The signals that the command `ottla` passes on to the binary.
  * @property {NodeJS.Signals[]} sharedSignals The signals that reach the binary by themselves.
  * @property {(text: string) => ReadStream} prompt Shows the text and returns the keyboard. Throws without a terminal.
  */
-
-// It does the same as `ottla janitor`, which an older binary lacks.
-const JANITOR = 'trap "" HUP INT TERM; read line; [ "$line" = keep ] || rm -rf "$0"';
 
 /** @type {System} */
 const unix = {
@@ -27,7 +22,6 @@ const unix = {
   variables: () => ({ TMPDIR: tmpdir() }),
   serverVariables: {},
   requestStop: (server) => server.kill("SIGTERM"),
-  janitorCommand: (_binary, _id, directory) => ["/bin/sh", ["-c", JANITOR, directory]],
   forwardedSignals: ["SIGINT", "SIGTERM", "SIGHUP"],
   sharedSignals: [],
   prompt(text) {
@@ -45,7 +39,6 @@ const windows = {
   serverVariables: { OTTLA_STOP_WITH_STDIN: "1" },
   // Any signal would kill the server, and leave its data behind.
   requestStop: (server) => server.stdin?.destroy(),
-  janitorCommand: (binary, id) => [binary, ["janitor", id]],
   forwardedSignals: [],
   sharedSignals: ["SIGINT", "SIGBREAK", "SIGHUP"],
   prompt(text) {

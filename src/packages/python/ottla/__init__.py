@@ -9,7 +9,6 @@ import sys
 import tempfile
 import threading
 import time
-import warnings
 from collections.abc import Iterable, Mapping
 from concurrent.futures import Future
 from contextlib import AbstractContextManager, suppress
@@ -17,7 +16,7 @@ from pathlib import Path
 
 from ._chaos import Chaos, NoFaultWarning, choose_chaos
 from ._controls import ControlError, Controls, Fault, RecordsTimeout
-from ._failure import Server, hold_seconds, warnings_in
+from ._failure import Server, hold_seconds
 from ._records import Produced, Record
 from ._strict import NOTICE, is_strict
 from ._system import system
@@ -26,8 +25,6 @@ __all__ = ["Broker", "Cluster", "ControlError", "Controls", "Fault", "NoFaultWar
            "RecordsTimeout", "StartError", "binary"]
 
 _PATIENCE_SECONDS = 60
-# What the broker logs about an unknown setting.
-_SETUP_WARNING = ("is no key of a broker", "were supplied but are not used")
 
 
 class StartError(RuntimeError):
@@ -88,7 +85,7 @@ class Broker(Server, AbstractContextManager["Broker"]):
             # A broker that is down cannot remove its data when this process ends. The janitor does so at the end of
             # its input, or at any line but "keep".
             self._janitor = self._janitor or subprocess.Popen(
-                system.janitor_command(binary(), self._id, self._directory), stdin=subprocess.PIPE,
+                [binary(), "janitor", self._id], stdin=subprocess.PIPE,
                 stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env=_environment(), **system.DETACHED)
             self._silent_nodes.add(1)
             self._is_fault_count_complete = False
@@ -102,7 +99,7 @@ class Broker(Server, AbstractContextManager["Broker"]):
         with self._lock:
             self.kill()
             port = ["--port", self.bootstrap_servers.rpartition(":")[2]] if ":0" in str(self._settings["listeners"]) else []
-            admin_port = self.admin_url.rpartition(":")[2] or "0"
+            admin_port = self.admin_url.rpartition(":")[2]
             try:
                 self._process = _Process([*self._flags, *port], self._id, self._settings, self._lines, admin_port,
                                          registry_port=self.schema_registry_url.rpartition(":")[2])
@@ -127,8 +124,7 @@ class Broker(Server, AbstractContextManager["Broker"]):
                 self._janitor.communicate(b"\n")
             self._is_stopped = True
         self._find_notice()
-        _show_setup_warnings(self.log())
-        self._warn_if_no_fault()
+        self._show_warnings()
 
     def __exit__(self, *raised: object) -> None:
         try:
@@ -136,8 +132,8 @@ class Broker(Server, AbstractContextManager["Broker"]):
         finally:
             self.stop()
 
-    def _warnings(self) -> list[str]:
-        return warnings_in(self.log())
+    def _output(self) -> str:
+        return self.log()
 
     def _find_notice(self) -> None:
         NOTICE.find_in(self.log())
@@ -161,7 +157,6 @@ class Cluster(Server, AbstractContextManager["Cluster"]):
         identity, self._directory = _new_directory()
         self._process = _Process(["cluster", f"--nodes={nodes}", *_flags(as_version, topics, seed, ui, chosen, strict)],
                                  identity, settings or {}, [], registry_port="0" if schema_registry else "")
-        self._warnings_at_stop: list[str] = []
         self.bootstrap_servers = self._process.address
         self.admin_urls = list(self._process.admin_urls)
         self.schema_registry_url = self._process.registry_url
@@ -199,15 +194,12 @@ class Cluster(Server, AbstractContextManager["Cluster"]):
 
     def stop(self) -> None:
         """Ends all nodes and removes their data. A second call does nothing."""
-        log = self.log(1) if (self._directory / "node-1" / "log").exists() else ""
         self._before_stop()
         self._find_notice()
-        self._warnings_at_stop = self._warnings()
         self._is_stopped = True
         self._silent_nodes.update(range(1, len(self._urls) + 1))
         self._process.stop()
-        _show_setup_warnings(log)
-        self._warn_if_no_fault()
+        self._show_warnings()
 
     def __exit__(self, *raised: object) -> None:
         try:
@@ -215,15 +207,8 @@ class Cluster(Server, AbstractContextManager["Cluster"]):
         finally:
             self.stop()
 
-    def _warnings(self) -> list[str]:
-        if self._is_stopped:
-            return self._warnings_at_stop
-        lines = []
-        for node in range(1, self.bootstrap_servers.count(",") + 2):
-            with suppress(OSError):
-                lines += [line.replace("] ", f"] node {node} ", 1) for line in warnings_in(self.log(node))]
-        # Each line begins with its time.
-        return sorted(lines, key=lambda line: line.partition("]")[0])
+    def _output(self) -> str:
+        return self._process.log()
 
     def _find_notice(self) -> None:
         for node in range(1, len(self._urls) + 1):
@@ -254,11 +239,10 @@ class _Process:
     def __init__(self, words: list[str], identity: str, settings: Mapping[str, object], lines: list[str],
                  admin_listener: str | None = None, registry_port: str = "") -> None:
         admin_file = Path(tempfile.gettempdir(), f"ottla-{identity}", "admin")
-        # Variables, not flags, so that an older binary starts too. A cluster chooses its admin ports itself.
         self._env = {**_environment(), "OTTLA_TEST_CONTROLS": "1", "OTTLA_ADMIN_FILE": str(admin_file)}
-        self._env.update(system.SERVER_VARIABLES)
+        self._env.update(system.SERVER_VARIABLES, OTTLA_REPORT_DIR=str(admin_file.parent))
         self._env["OTTLA_UI"] = "1" if hold_seconds() else os.environ.get("OTTLA_UI", "")
-        if admin_listener:
+        if admin_listener:  # A cluster chooses its admin ports itself.
             self._env["OTTLA_ADMIN_LISTENER"] = admin_listener
         ready_file = Path(tempfile.gettempdir(), f"ottla-{identity}.ready")
         command = [binary(), *words, "--ephemeral", f"--ephemeral-id={identity}", "--stop-with-parent", f"--ready-file={ready_file}"]
@@ -266,7 +250,7 @@ class _Process:
         registry_file = admin_file.with_name("schema-registry")
         self._env["OTTLA_SCHEMA_REGISTRY_FILE"] = str(registry_file)  # The seed can enable the registry too.
         if registry_port:
-            command += [f"--schema-registry={registry_port}", f"--schema-registry-file={registry_file}"]
+            command.append(f"--schema-registry={registry_port}")
         self._lines = lines
         spawned: Future[subprocess.Popen[str]] = Future()
         self._parent = threading.Thread(target=self._run, args=(command, spawned), name="ottla", daemon=True)
@@ -274,7 +258,7 @@ class _Process:
         self._process = spawned.result()
         try:
             self.address = self._wait_for(ready_file)
-            self.admin_urls = admin_file.read_text(encoding="utf-8").strip().split(",") if admin_file.exists() else []
+            self.admin_urls = admin_file.read_text(encoding="utf-8").strip().split(",")
             self.registry_url = registry_file.read_text(encoding="utf-8").strip() if registry_file.exists() else ""
         except BaseException:
             self.stop()
@@ -336,7 +320,6 @@ def _new_directory() -> tuple[str, Path]:
 
 def _flags(as_version: str | None, topics: Iterable[str] | Mapping[str, int] | None, seed: str | os.PathLike[str] | None,
            ui: bool, chaos: Chaos | None, strict: bool | None) -> list[str]:
-    """Flags, not variables, so that an older binary refuses them."""
     if isinstance(topics, Mapping):
         topics = [f"{name}:{partitions}" for name, partitions in topics.items()]
     flags = [f"--topic={topic}" for topic in ([topics] if isinstance(topics, str) else topics or [])]
@@ -356,13 +339,6 @@ def _environment() -> dict[str, str]:
     """KAFKA_* of the application under test would configure the broker."""
     env = {key: os.environ[key] for key in ("OTTLA_LOG", "TZ") if key in os.environ}
     return {**env, **system.variables(), "PATH": os.environ.get("PATH", os.defpath)}
-
-
-def _show_setup_warnings(log: str) -> None:
-    """Not for the thread that reads the log: a warning may be an exception."""
-    for line in log.splitlines():
-        if any(words in line for words in _SETUP_WARNING):
-            warnings.warn(f"ottla: {line}", stacklevel=3)
 
 
 def _main() -> None:

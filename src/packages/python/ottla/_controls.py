@@ -218,7 +218,7 @@ class Controls:
 
     def _ask_start(self, incomplete: str | None) -> str:
         if not self._paused_nodes:
-            # The test must run even if the binary is too old, a login is missing, or sockets are mocked.
+            # The test must run even if a login is missing, or sockets are mocked.
             with suppress(Exception):
                 return str(self._post("start", complete=incomplete)["start"])
         return incomplete or _UNKNOWN
@@ -236,8 +236,6 @@ class Controls:
         # ignores proxy settings.
         from http.client import HTTPConnection, HTTPException
 
-        if not self._urls:
-            raise ControlError("this ottla has no test controls: OTTLA_BIN names an older binary")
         if not (url := self._running_url()):
             raise ControlError("no broker runs that could take a test control")
         timeout = _TIMEOUT_SECONDS + (_WAIT_SECONDS_MAX if path in ("wait", "records") else 0)

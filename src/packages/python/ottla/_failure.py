@@ -10,6 +10,7 @@ import time
 import warnings
 from contextlib import suppress
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from ._chaos import Chaos, NoFaultWarning
 from ._controls import Controls
@@ -17,9 +18,8 @@ from ._strict import NOTICE
 from ._system import system
 
 _WARNINGS_MAX = 20
-_WARNING = re.compile(r"^\[[^\]\n]*\] (?:WARN|ERROR) (?!The test controls are on).*", re.MULTILINE)
+_OUTPUT_LINES_MAX = 10
 _HOLD_SECONDS = 600
-_ACTIVITY = "What happened to the records:"
 
 
 @dataclass
@@ -44,6 +44,7 @@ class Server(Controls):
     """The base class that gives `Broker` and `Cluster` their failure report."""
 
     bootstrap_servers: str
+    _directory: Path
 
     def __init__(self, urls: list[str], chaos: Chaos | None) -> None:
         super().__init__(urls)
@@ -52,7 +53,9 @@ class Server(Controls):
         self._is_fault_count_complete = True
         self._no_fault_warning = ""
         self._is_stopped = False
-        self._sections_at_stop: dict[str, list[str]] | None = None
+        self._report_at_stop: dict[str, str] | None = None
+        self._warnings_at_stop: list[str] = []
+        self._startup_warnings = self._read_lines("startup-warnings")
         # The broker's mark for the start of the current test, if the broker is older than the test.
         self._mark: int | None = None
         WATCH.servers.append(self)
@@ -60,54 +63,52 @@ class Server(Controls):
     def report(self) -> str:
         """Returns the diagnoses, warnings, failed requests and chaos report as text. Call this before `stop`."""
         # Tests compare this text to check that nothing went wrong, so it omits the activity, which is never empty.
-        return self._render({**self._request_sections(), _ACTIVITY: []})
+        return self._finish(self._ask_report(None)["problems"])
 
     def _failure_report(self) -> str:
-        return self._render(self._request_sections(self._mark))
+        return self._finish(self._ask_report(self._mark)["text"])
 
     def _mark_test_start(self) -> None:
         self._mark = None
         # A paused node would delay every test by seconds.
         if not self._silent_nodes:
-            # An older binary has no marks, and sockets may be mocked. The report then includes earlier tests.
+            # A login may be missing, or sockets may be mocked. The report then includes earlier tests.
             with suppress(Exception):
                 self._mark = self._post("mark")["mark"]
         self._skip_existing_records()
 
-    def _render(self, sections: dict[str, list[str]]) -> str:
-        parts = {**sections, "Warnings and errors:": self._warnings()[-_WARNINGS_MAX:]}
-        if self._chaos:
-            parts["Chaos:"] = [*parts.pop("Chaos:", []), self._chaos.how_to_repeat()]
-        text = "\n".join("\n  ".join([title, *lines]) for title, lines in parts.items() if lines)
-        return text or "No warnings and no failed requests."
+    def _finish(self, text: str) -> str:
+        text += self._chaos.how_to_repeat() if self._chaos else ""
+        return text.rstrip() or "No warnings and no failed requests."
 
-    def _warnings(self) -> list[str]:
+    def _output(self) -> str:
         raise NotImplementedError
 
     def _find_notice(self) -> None:
         raise NotImplementedError
 
-    def _request_sections(self, mark: int | None = None) -> dict[str, list[str]]:
-        if self._sections_at_stop is not None:
-            return self._sections_at_stop
+    def _ask_report(self, mark: int | None) -> dict[str, str]:
         try:
-            response = self._call("GET", "requests" if mark is None else f"requests/{mark}")
-            return {
-                # An older binary reports neither diagnoses nor activity.
-                "Diagnoses:": [diagnosis["text"] for diagnosis in response.get("diagnoses", [])],
-                _ACTIVITY: response.get("activity", {}).get("text", "").splitlines(),
-                "Failed requests:": [request["text"] for request in response["failed"]],
-                "Chaos:": response.get("chaos", {}).get("text", "").splitlines(),
-            }
+            return self._report_at_stop or self._call("GET", "report" if mark is None else f"report/{mark}")
         except Exception as error:  # A test may have mocked or forbidden sockets, and its own failure matters more.
-            return {"Failed requests:": [f"unknown: {error}"]}
+            last_warnings = (self._read_lines("warnings") or self._warnings_at_stop)[-_WARNINGS_MAX:]
+            lines = [*last_warnings, *self._output().splitlines()[-_OUTPUT_LINES_MAX:]]
+            heading = f"ottla: there is no report ({error}). The last warnings, and the end of the output:"
+            return dict.fromkeys(("text", "problems"), "\n  ".join([heading, *lines]) + "\n")
+
+    def _read_lines(self, name: str) -> list[str]:
+        try:
+            return (self._directory / name).read_text(encoding="utf-8", errors="replace").splitlines()
+        except OSError:
+            return []
 
     def _before_stop(self) -> None:
         if self._is_stopped:
             return
         # Skip the report if a node is down or paused, because waiting for it would delay even a passing test.
-        if WATCH.is_in_test and not self._silent_nodes and self._sections_at_stop is None:
-            self._sections_at_stop = self._request_sections(self._mark)
+        if WATCH.is_in_test and not self._silent_nodes:
+            self._report_at_stop = self._ask_report(self._mark)
+        self._warnings_at_stop = self._read_lines("warnings")
         if self._chaos and self._is_fault_count_complete:
             # The broker must stop even if it requires a login, or if the test has mocked sockets.
             with suppress(Exception):
@@ -117,8 +118,10 @@ class Server(Controls):
             with suppress(ValueError):
                 WATCH.servers.remove(self)
 
-    def _warn_if_no_fault(self) -> None:
-        """Call this after the broker has stopped, because a warnings filter may turn it into an exception."""
+    def _show_warnings(self) -> None:
+        """Call this after the broker has stopped, because a warnings filter may turn them into exceptions."""
+        while self._startup_warnings:
+            warnings.warn(f"ottla: {self._startup_warnings.pop(0)}", stacklevel=3)
         text, self._no_fault_warning = self._no_fault_warning, ""
         if text:
             warnings.warn(f"ottla: {text}", NoFaultWarning, stacklevel=3)
@@ -128,7 +131,7 @@ class Server(Controls):
         # pytest.fail raises something that is not an Exception. So do a skip and Ctrl-C, but those are not failures.
         if self._is_stopped or not (isinstance(error, Exception) or type(error).__name__ == "Failed"):
             return
-        self._sections_at_stop = self._request_sections(self._mark)
+        self._report_at_stop = self._ask_report(self._mark)
         if not WATCH.is_under_pytest:
             print(f"ottla at {self.bootstrap_servers}\n{self._failure_report()}", file=sys.stderr)
         hold([self], f"{type(error).__name__}: {error}")
@@ -149,10 +152,6 @@ def _print_notice() -> None:
     """Runs at exit, because a test runner may discard the output of a test that passes."""
     if notice := take_notice():
         print(notice, file=sys.stderr)
-
-
-def warnings_in(log: str) -> list[str]:
-    return _WARNING.findall(log)
 
 
 def hold_seconds() -> int:

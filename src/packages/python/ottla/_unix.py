@@ -20,11 +20,6 @@ def variables() -> dict[str, str]:
     return {"TMPDIR": tempfile.gettempdir()}
 
 
-def janitor_command(_binary: str, _identity: str, directory: Path) -> list[str]:
-    """Does the same as `ottla janitor`, which an older binary lacks."""
-    return ["/bin/sh", "-c", 'trap "" HUP INT TERM; read line; [ "$line" = keep ] || rm -rf "$0"', str(directory)]
-
-
 def request_stop(server: subprocess.Popen[str]) -> None:
     server.terminate()
 

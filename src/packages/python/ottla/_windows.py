@@ -37,10 +37,6 @@ def variables() -> dict[str, str]:
     return {**temporary, "SYSTEMROOT": os.environ.get("SYSTEMROOT", r"C:\Windows")}
 
 
-def janitor_command(binary: str, identity: str, _directory: Path) -> list[str]:
-    return [binary, "janitor", identity]
-
-
 def request_stop(server: subprocess.Popen[str]) -> None:
     """`terminate` would kill the server, and leave its data behind."""
     # The thread that reads the log also closes the pipe, once the server has exited.

@@ -2,7 +2,7 @@
 
 use crate::chaos::Chaos;
 use crate::failure::{self, ReportOnPanic};
-use crate::process::{Addresses, Home, Output, Process};
+use crate::process::{Addresses, Home, Process};
 use crate::{Controls, Error, Options, Result, lock, strict};
 use std::fmt;
 use std::io::Write;
@@ -17,7 +17,6 @@ pub struct Broker {
     home: Home,
     options: Options,
     addresses: Addresses,
-    output: Output,
     controls: Controls,
     ui_on_failure: Option<Duration>,
     state: Mutex<State>,
@@ -40,18 +39,18 @@ impl Broker {
         let chaos = options.chaos.choose()?;
         options.strict = Some(strict::is_on(options.strict)?);
         options.settings.entry("listeners".to_owned()).or_insert_with(|| "PLAINTEXT://127.0.0.1:0".to_owned());
-        let (home, output) = (Home::new(), Output::default());
+        let home = Home::new();
         let mut command = home.command(&[], &options, "0");
         command.env("OTTLA_ADMIN_LISTENER", "0");
         command.args(chaos.iter().flat_map(Chaos::flags));
-        let (process, addresses) = Process::serve(command, &home, &output)?;
+        let (process, addresses) = Process::serve(command, &home)?;
         let controls = Controls::new(addresses.admin_urls.clone(), chaos);
         if options.seed.is_some() {
             controls.skip_seed();
         }
         failure::announce_ui(&controls);
         let state = Mutex::new(State::Running(process));
-        Ok(Broker { home, options, addresses, output, controls, ui_on_failure, state })
+        Ok(Broker { home, options, addresses, controls, ui_on_failure, state })
     }
 
     /// `host:port`, for a client's `bootstrap.servers`.
@@ -71,7 +70,7 @@ impl Broker {
 
     /// What the broker has logged so far, also before restarts.
     pub fn log(&self) -> String {
-        lock(&self.output).clone()
+        lock(&self.home.output).clone()
     }
 
     /// Ends the broker as a crash does. Its data stay for [`Broker::restart`].
@@ -91,7 +90,7 @@ impl Broker {
         if self.options.settings["listeners"].contains(":0") {
             command.args(["--port", port_of(self.bootstrap_servers())]);
         }
-        *state = State::Running(Process::serve(command, &self.home, &self.output)?.0);
+        *state = State::Running(Process::serve(command, &self.home)?.0);
         if let State::Killed(janitor) = killed {
             janitor.dismiss();
         }
@@ -102,6 +101,7 @@ impl Broker {
     /// Ends the broker and removes its data, as dropping it does. A second call does nothing.
     pub fn stop(&self) {
         failure::warn_if_no_fault(&self.controls);
+        self.home.keep_warnings();
         let mut state = lock(&self.state);
         self.controls.set_silent(1);
         *state = State::Stopped;
@@ -113,7 +113,7 @@ impl Broker {
     }
 
     fn report_since(&self, mark: Option<u64>) -> String {
-        failure::report(&self.controls, self.bootstrap_servers(), &self.log(), mark)
+        failure::report(&self.controls, self.bootstrap_servers(), &self.home, mark)
     }
 
     /// For a broker that no test drops, such as one in a `static`: prints the report if a panic drops the result.

@@ -3,7 +3,7 @@
 use crate::chaos::Chaos;
 use crate::failure::{self, ReportOnPanic};
 use crate::options::flag;
-use crate::process::{self, Addresses, Home, Output, Process};
+use crate::process::{self, Addresses, Home, Process};
 use crate::{Controls, Error, Options, Result, lock, strict};
 use serde_json::{Value, json};
 use std::ops::Deref;
@@ -36,15 +36,13 @@ impl Cluster {
         let home = Home::new();
         let mut command = home.command(&["cluster", &format!("--nodes={nodes}")], &options, "0");
         command.args(chaos.iter().flat_map(Chaos::flags));
-        let (process, addresses) = Process::serve(command, &home, &Output::default())?;
+        let (process, addresses) = Process::serve(command, &home)?;
         let controls = Controls::new(addresses.admin_urls.clone(), chaos);
         if options.seed.is_some() {
             controls.skip_seed();
         }
         failure::announce_ui(&controls);
-        let cluster = Cluster { home, nodes, addresses, controls, ui_on_failure, process: Mutex::new(Some(process)) };
-        cluster.log(1).unwrap_or_default().lines().for_each(process::show_setup_warning);
-        Ok(cluster)
+        Ok(Cluster { home, nodes, addresses, controls, ui_on_failure, process: Mutex::new(Some(process)) })
     }
 
     /// `host:port` of each node in their order, joined by commas.
@@ -107,6 +105,7 @@ impl Cluster {
     /// Ends all nodes and removes their data, as dropping the cluster does. A second call does nothing.
     pub fn stop(&self) {
         failure::warn_if_no_fault(&self.controls);
+        self.home.keep_warnings();
         (1..=self.nodes).for_each(|node| self.controls.set_silent(node));
         (1..=self.nodes).filter_map(|node| self.log(node).ok()).for_each(|log| strict::show_notice(&log));
         *lock(&self.process) = None;
@@ -118,13 +117,7 @@ impl Cluster {
     }
 
     fn report_since(&self, mark: Option<u64>) -> String {
-        let mut lines = Vec::new();
-        for node in 1..=self.nodes {
-            lines.extend(self.log(node).unwrap_or_default().lines().map(|line| format!("{line} (node {node})")));
-        }
-        // Each line begins with its time.
-        lines.sort();
-        failure::report(&self.controls, self.bootstrap_servers(), &lines.join("\n"), mark)
+        failure::report(&self.controls, self.bootstrap_servers(), &self.home, mark)
     }
 
     /// For a cluster that no test drops, such as one in a `static`: prints the report if a panic drops the result.

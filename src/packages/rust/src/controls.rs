@@ -148,7 +148,6 @@ impl Controls {
         if !lock(&self.silent).is_empty() {
             return None;
         }
-        // An older binary has no marks.
         self.call("POST", "mark", Some(json!({}))).ok()?["mark"].as_u64()
     }
 
@@ -162,7 +161,7 @@ impl Controls {
         lock(&self.starts).complete(|start| self.try_start(json!({"complete": start})));
     }
 
-    /// The test must run even if the binary is too old, or a login is missing.
+    /// The test must run even if a login is missing.
     fn try_start(&self, body: Value) -> Option<String> {
         if !lock(&self.paused).is_empty() {
             return None;
@@ -209,9 +208,6 @@ impl Controls {
     }
 
     pub(crate) fn call(&self, method: &str, control: &str, body: Option<Value>) -> Result<Value> {
-        if self.urls.is_empty() {
-            return Err(Error("this ottla has no test controls: OTTLA_BIN or the PATH names an older binary".into()));
-        }
         let url = self.running_url().ok_or_else(|| Error("no broker runs that could take a test control".into()))?;
         let login = lock(&self.login).clone();
         let timeout = 2 * PATIENCE + if ["wait", "records"].contains(&control) { WAIT_MAX } else { Duration::ZERO };

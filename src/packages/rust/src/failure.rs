@@ -1,7 +1,7 @@
 //! What a failed test shows: diagnoses, record activity, warnings, failed requests and, on request, the web UI.
 
+use crate::process::Home;
 use crate::{Controls, Error, Options, Result, lock, system};
-use serde_json::Value;
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
 use std::sync::{Condvar, Mutex, Once};
@@ -9,8 +9,7 @@ use std::time::Duration;
 use std::{env, fmt, thread};
 
 const WARNINGS_MAX: usize = 20;
-/// Every broker of this crate logs it.
-const STANDING_WARNING: &str = "The test controls are on";
+const OUTPUT_LINES_MAX: usize = 10;
 const UI_TIME_DEFAULT: Duration = Duration::from_secs(600);
 
 /// If a panic drops this, it prints the report of its broker or cluster, and obeys `OTTLA_UI_ON_FAILURE`.
@@ -61,57 +60,28 @@ impl fmt::Debug for ReportOnPanic<'_> {
     }
 }
 
-pub(crate) fn report(controls: &Controls, bootstrap_servers: &str, log: &str, mark: Option<u64>) -> String {
-    let warnings = Vec::from_iter(log.lines().filter(|line| is_warning(line)));
-    let warnings = section("warnings", bootstrap_servers, &warnings[warnings.len().saturating_sub(WARNINGS_MAX)..]);
-    let route = mark.map_or_else(|| "requests".to_owned(), |mark| format!("requests/{mark}"));
-    let response = controls.call("GET", &route, None);
-    let chaos = controls.chaos.as_ref().map_or_else(String::new, |chaos| {
-        let text = response.as_ref().ok().and_then(|response| response["chaos"]["text"].as_str());
-        let how_to_repeat = chaos.how_to_repeat();
-        let lines = Vec::from_iter(text.unwrap_or_default().lines().chain([how_to_repeat.as_str()]));
-        format!("ottla: chaos on {bootstrap_servers}:\n  {}\n", lines.join("\n  "))
-    });
-    match response {
-        Ok(response) => {
-            let diagnoses = match &texts(&response["diagnoses"])[..] {
-                [] => String::new(),
-                lines => format!("ottla: diagnoses of {bootstrap_servers}:\n  {}\n", lines.join("\n  ")),
-            };
-            let activity = response["activity"]["text"].as_str().map_or_else(String::new, |text| {
-                let text = text.trim_end().replace('\n', "\n  ");
-                format!("ottla: what happened to the records of {bootstrap_servers}:\n  {text}\n")
-            });
-            let failed = section("failed requests", bootstrap_servers, &texts(&response["failed"]));
-            format!("{diagnoses}{activity}{warnings}{failed}{chaos}")
-        }
-        Err(error) => {
-            format!("{warnings}ottla: the failed requests of {bootstrap_servers} are not known: {error}\n{chaos}")
-        }
-    }
+pub(crate) fn report(controls: &Controls, bootstrap_servers: &str, home: &Home, mark: Option<u64>) -> String {
+    let route = mark.map_or_else(|| "report".to_owned(), |mark| format!("report/{mark}"));
+    let text = match controls.call("GET", &route, None) {
+        Ok(response) => response["text"].as_str().unwrap_or_default().to_owned(),
+        Err(error) => format!(
+            "ottla: there is no report ({error}). The last warnings, and the end of the output:\n{}{}",
+            last_lines(&home.warnings(), WARNINGS_MAX),
+            last_lines(&lock(&home.output), OUTPUT_LINES_MAX),
+        ),
+    };
+    let how_to_repeat = controls.chaos.as_ref().map(|chaos| chaos.how_to_repeat() + "\n").unwrap_or_default();
+    format!("ottla at {bootstrap_servers}\n{text}{how_to_repeat}")
+}
+
+fn last_lines(text: &str, count: usize) -> String {
+    text.lines().skip(text.lines().count().saturating_sub(count)).flat_map(|line| ["  ", line, "\n"]).collect()
 }
 
 pub(crate) fn warn_if_no_fault(controls: &Controls) {
     if let Some(warning) = controls.no_fault_warning() {
         // The test harness would hide `eprintln!` of a test that passes.
         let _ = writeln!(io::stderr(), "ottla: {}", warning.trim_end());
-    }
-}
-
-/// A missing list counts as empty: an older binary makes no diagnoses.
-fn texts(entries: &Value) -> Vec<&str> {
-    entries.as_array().into_iter().flatten().filter_map(|entry| entry["text"].as_str()).collect()
-}
-
-fn is_warning(line: &str) -> bool {
-    let level = line.split_once("] ").and_then(|(_time, rest)| rest.split(' ').next());
-    line.starts_with('[') && matches!(level, Some("WARN" | "ERROR")) && !line.contains(STANDING_WARNING)
-}
-
-fn section(what: &str, bootstrap_servers: &str, lines: &[&str]) -> String {
-    match lines {
-        [] => format!("ottla: no {what} of {bootstrap_servers}\n"),
-        _ => format!("ottla: the last {what} of {bootstrap_servers}:\n  {}\n", lines.join("\n  ")),
     }
 }
 

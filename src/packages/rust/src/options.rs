@@ -110,7 +110,6 @@ impl Options {
         Cluster::start_with(self.clone(), nodes)
     }
 
-    /// These are flags and not variables, so that an older binary rejects unknown options.
     pub(crate) fn flags(&self) -> Vec<OsString> {
         let mut flags = Vec::new();
         flags.extend(self.settings.iter().map(|(key, value)| flag("override", format!("{key}={value}"))));

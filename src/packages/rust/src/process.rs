@@ -10,28 +10,37 @@ use std::hash::{BuildHasher, RandomState};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, Mutex, OnceLock, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
-use std::{env, fs};
+use std::{env, fmt, fs};
 
 const POLL: Duration = Duration::from_millis(1);
 
 /// What processes have written.
-pub(crate) type Output = Arc<Mutex<String>>;
+type Output = Arc<Mutex<String>>;
 
-/// An `--ephemeral-id` and its directory.
-#[derive(Debug)]
+/// An `--ephemeral-id`, its directory, and the output of the processes that have served from it.
 pub(crate) struct Home {
     id: String,
     pub directory: PathBuf,
+    pub output: Output,
+    warnings_at_stop: OnceLock<String>,
+}
+
+/// Leaves out the output, which has the settings.
+impl fmt::Debug for Home {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_tuple("Home").field(&self.directory).finish()
+    }
 }
 
 impl Home {
     /// The id is short, because a cluster has a socket in the directory, whose path has a limit.
     pub fn new() -> Home {
         let id = format!("{:016x}", RandomState::new().hash_one(std::process::id()));
-        Home { directory: env::temp_dir().join(format!("ottla-{id}")), id }
+        let directory = env::temp_dir().join(format!("ottla-{id}"));
+        Home { id, directory, output: Output::default(), warnings_at_stop: OnceLock::new() }
     }
 
     /// The command that serves from this directory. `words` come first.
@@ -43,17 +52,33 @@ impl Home {
         // A registry that the seed has enabled keeps its port at a restart.
         if options.schema_registry || registry_port != "0" {
             command.arg(flag("schema-registry", registry_port));
-            command.arg(flag("schema-registry-file", self.directory.join("schema-registry")));
         }
-        // These are variables and not flags, so that an older binary starts too.
         command.env("OTTLA_TEST_CONTROLS", "1").env("OTTLA_ADMIN_FILE", self.directory.join("admin"));
         command.env("OTTLA_SCHEMA_REGISTRY_FILE", self.directory.join("schema-registry"));
+        command.env("OTTLA_REPORT_DIR", &self.directory);
         command
     }
 
     /// The command that removes this directory at the end of its input, unless it reads the line `keep`.
     pub fn janitor_command(&self) -> Command {
-        system::janitor_command(&binary(), &self.id, &self.directory)
+        let mut command = command(binary());
+        command.args(["janitor", &self.id]);
+        command
+    }
+
+    /// The warnings and errors of all nodes.
+    pub fn warnings(&self) -> String {
+        self.warnings_at_stop.get().cloned().unwrap_or_else(|| self.read("warnings"))
+    }
+
+    /// Call this before the directory is removed.
+    pub fn keep_warnings(&self) {
+        self.warnings_at_stop.get_or_init(|| self.read("warnings"));
+    }
+
+    /// A missing file counts as empty.
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.directory.join(name)).unwrap_or_default().trim().to_owned()
     }
 
     fn ready_file(&self) -> PathBuf {
@@ -78,16 +103,19 @@ pub(crate) struct Process {
 
 impl Process {
     /// Runs a command of [`Home::command`], and returns when it serves.
-    pub fn serve(command: Command, home: &Home, output: &Output) -> Result<(Process, Addresses)> {
+    pub fn serve(command: Command, home: &Home) -> Result<(Process, Addresses)> {
         let program = Path::new(command.get_program()).display().to_string();
-        let mut process = Process::spawn(command, Arc::clone(output)).map_err(|error| {
+        let mut process = Process::spawn(command, Arc::clone(&home.output)).map_err(|error| {
             Error(format!("{program} cannot be run (OTTLA_BIN names the binary, or else it is on the PATH): {error}"))
         })?;
         let ready = process.wait_for(&home.ready_file());
-        let bootstrap_servers = ready.map_err(|reason| Error(format!("{reason}:\n{}", lock(output))))?;
-        let read = |name: &str| fs::read_to_string(home.directory.join(name)).unwrap_or_default().trim().to_owned();
-        let admin_urls = read("admin").split_terminator(',').map(str::to_owned).collect();
-        Ok((process, Addresses { bootstrap_servers, admin_urls, schema_registry_url: read("schema-registry") }))
+        let bootstrap_servers = ready.map_err(|reason| Error(format!("{reason}:\n{}", lock(&home.output))))?;
+        for line in home.read("startup-warnings").lines() {
+            // The test harness would hide `eprintln!` of a test that passes.
+            let _ = writeln!(io::stderr(), "ottla: {line}");
+        }
+        let admin_urls = home.read("admin").split_terminator(',').map(str::to_owned).collect();
+        Ok((process, Addresses { bootstrap_servers, admin_urls, schema_registry_url: home.read("schema-registry") }))
     }
 
     /// Ends the process as a crash does, and returns when its output is read.
@@ -169,16 +197,7 @@ pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
 fn collect(reader: impl Read, output: &Output) {
     for line in BufReader::new(reader).split(b'\n').map_while(io::Result::ok) {
         let line = format!("{}\n", String::from_utf8_lossy(&line));
-        show_setup_warning(&line);
         strict::show_notice(&line);
         lock(output).push_str(&line);
-    }
-}
-
-/// Shows a line about an unknown setting, which a passing test would hide.
-pub(crate) fn show_setup_warning(line: &str) {
-    if line.contains("is no key of a broker") || line.contains("were supplied but are not used") {
-        // The test harness would hide `eprintln!` of a test that passes.
-        let _ = writeln!(io::stderr(), "ottla: {}", line.trim_end());
     }
 }

@@ -5,7 +5,6 @@ use std::io::{self, Read};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 pub(crate) const TERMINAL: &str = "/dev/tty";
@@ -29,11 +28,4 @@ pub(crate) fn spawn_server(mut command: Command) -> io::Result<(Child, Vec<Box<d
 pub(crate) fn request_stop(server: &mut Child) {
     // The standard library sends only SIGKILL, after which the data would stay.
     let _ = command("/bin/sh").args(["-c", r#"kill -TERM "$0""#, &server.id().to_string()]).status();
-}
-
-/// Does the same as `ottla janitor`, which an older binary lacks.
-pub(crate) fn janitor_command(_binary: &OsStr, _id: &str, directory: &Path) -> Command {
-    let mut command = command("/bin/sh");
-    command.args(["-c", r#"trap "" HUP INT TERM; read line; [ "$line" = keep ] || rm -rf "$0""#]).arg(directory);
-    command
 }

@@ -4,7 +4,6 @@ use std::env;
 use std::ffi::OsStr;
 use std::io::{self, Read};
 use std::os::windows::process::CommandExt;
-use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 pub(crate) const TERMINAL: &str = r"\\.\CONOUT$";
@@ -31,10 +30,4 @@ pub(crate) fn spawn_server(mut command: Command) -> io::Result<(Child, Vec<Box<d
 
 pub(crate) fn request_stop(server: &mut Child) {
     drop(server.stdin.take());
-}
-
-pub(crate) fn janitor_command(binary: &OsStr, id: &str, _directory: &Path) -> Command {
-    let mut command = command(binary);
-    command.args(["janitor", id]);
-    command
 }

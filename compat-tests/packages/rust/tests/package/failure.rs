@@ -71,9 +71,9 @@ fn output(command: &mut Command, code: i32) -> (String, String) {
 fn a_panic_shows_diagnoses_warnings_and_failed_requests() {
     for test in ["own_broker", "own_cluster", "shared_broker"] {
         let (shown, _) = output(&mut child(test), 101);
-        let (diagnoses, rest) = shown.split_once("the last warnings").expect(&shown);
+        let (diagnoses, rest) = shown.split_once("last warnings:").expect(&shown);
         let (warnings, requests) = rest.split_once("the last failed requests").expect(&shown);
-        assert!(diagnoses.contains("ottla: diagnoses of ") && diagnoses.contains("  unsafe-producer: "), "{shown}");
+        assert!(diagnoses.contains("ottla: diagnoses:") && diagnoses.contains("  unsafe-producer: "), "{shown}");
         let (_, activity) = diagnoses.split_once("what happened to the records").expect(&shown);
         assert!(activity.contains("wrote 1 record") && !activity.contains("earlier-client"), "{shown}");
         assert!(warnings.contains("did you mean num.partitions?"), "{shown}");
@@ -86,6 +86,7 @@ fn a_panic_shows_diagnoses_warnings_and_failed_requests() {
 fn a_killed_broker_shows_its_warnings_and_keeps_no_test_waiting() {
     let (shown, told) = output(child("killed_broker").env("OTTLA_UI_ON_FAILURE", "1"), 101);
     assert!(shown.contains("did you mean num.partitions?") && shown.contains("no broker runs"), "{shown}");
+    assert!(shown.contains(" INFO "), "the end of the output is missing: {shown}");
     assert!(!told.contains("web UI"), "{told}");
 }
 

@@ -8,7 +8,6 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.stream.Collectors;
-import java.util.stream.Stream;
 
 /** A new Kafka broker on a free port. It ends with this JVM at the latest. This class needs no JUnit. */
 public final class Broker extends Controls implements AutoCloseable {
@@ -73,8 +72,8 @@ public final class Broker extends Controls implements AutoCloseable {
     }
 
     @Override
-    Stream<String> logLines() {
-        return log().lines();
+    List<String> lastLines() {
+        return runs.get(runs.size() - 1).lastLines();
     }
 
     /** Ends the broker as a crash does. Its data stay for {@link #restart}. */
@@ -103,7 +102,7 @@ public final class Broker extends Controls implements AutoCloseable {
     public synchronized void restart() {
         kill();
         String port = bootstrapServers().substring(bootstrapServers().lastIndexOf(':') + 1);
-        String adminPort = urls().isEmpty() ? "0" : adminUrl().substring(adminUrl().lastIndexOf(':') + 1);
+        String adminPort = adminUrl().substring(adminUrl().lastIndexOf(':') + 1);
         try {
             serve(settings.get("listeners").toString().contains(":0") ? List.of("--port", port) : List.of(), adminPort);
         } catch (RuntimeException error) {

@@ -6,12 +6,9 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
-import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.stream.IntStream;
-import java.util.stream.Stream;
 
 /**
  * A new Kafka cluster with the nodes 1, 2, and so on, each of them broker and controller. It ends with this JVM at
@@ -99,13 +96,9 @@ public final class Cluster extends Controls implements AutoCloseable {
         }
     }
 
-    /** The sort is stable, and compares the time with which a line begins. */
     @Override
-    Stream<String> logLines() {
-        return IntStream.rangeClosed(1, urls().size()).boxed()
-                .filter(node -> Files.exists(directory.resolve("node-" + node + "/log")))
-                .flatMap(node -> log(node).lines().map(line -> line + " [node " + node + "]"))
-                .sorted(Comparator.comparing(line -> line.substring(0, line.indexOf(']'))));
+    List<String> lastLines() {
+        return run.lastLines();
     }
 
     /** Ends a node as a crash does. */
@@ -168,11 +161,12 @@ public final class Cluster extends Controls implements AutoCloseable {
     @Override
     public synchronized void close() {
         warnIfNoFault();
-        if (Files.exists(directory.resolve("node-1/log"))) {
-            Run.showSetupWarnings(log(1));
-            logLines().forEach(Strict::showNotice);
+        for (int node = 1; node <= urls().size(); node++) {
+            silentNodes.add(node);
+            if (Files.exists(directory.resolve("node-" + node + "/log"))) {
+                log(node).lines().forEach(Strict::showNotice);
+            }
         }
-        IntStream.rangeClosed(1, urls().size()).forEach(silentNodes::add);
         run.stop();
     }
 

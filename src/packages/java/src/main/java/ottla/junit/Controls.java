@@ -8,19 +8,15 @@ import java.net.HttpURLConnection;
 import java.net.Proxy;
 import java.net.URI;
 import java.time.Duration;
-import java.util.ArrayList;
 import java.util.Base64;
 import java.util.HashMap;
-import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
-import java.util.stream.Stream;
 
 /**
  * The test controls that {@link Broker} and {@link Cluster} have in common. A control that is refused throws an
@@ -30,9 +26,6 @@ public abstract class Controls {
     private static final int PATIENCE_MS = 120_000;
     /** The longest timeout that the broker accepts for {@link #waitFor} and {@link #records}. */
     private static final int WAIT_MS_MAX = 600_000;
-    private static final Pattern WARNING = Pattern.compile("\\[[^]]*] (WARN|ERROR) (?!The test controls are on)");
-    private static final int WARNINGS_SHOWN = 20;
-    private static final String ACTIVITY = "what happened to the records";
 
     /** Nodes that are down are not tried: another test's broker may have their port by now. */
     final Set<Integer> silentNodes = ConcurrentHashMap.newKeySet();
@@ -49,11 +42,11 @@ public abstract class Controls {
 
     Controls() {}
 
-    /** The admin listeners of the nodes 1, 2, and so on. An older binary has none. */
+    /** The admin listeners of the nodes 1, 2, and so on. */
     abstract List<String> urls();
 
-    /** What all nodes have logged, oldest first. */
-    abstract Stream<String> logLines();
+    /** What is shown if no node can return the report. */
+    abstract List<String> lastLines();
 
     /** Empty if chaos is off. */
     abstract Optional<Chaos> chaos();
@@ -182,40 +175,19 @@ public abstract class Controls {
     /** The diagnoses, the last warnings, errors and failed requests, and the chaos report. Empty if there are none. */
     public String report() {
         // Tests check that this is empty, so it omits the activity, which never is.
-        Map<String, List<String>> sections = sections(Optional.empty());
-        sections.remove(ACTIVITY);
-        return render(sections);
+        return askReport("problems", Optional.empty());
     }
 
-    private Map<String, List<String>> sections(Optional<String> mark) {
-        List<String> warnings = logLines()
-                .filter(line -> WARNING.matcher(line).lookingAt())
-                .collect(Collectors.toList());
-        List<String> last = warnings.subList(Math.max(0, warnings.size() - WARNINGS_SHOWN), warnings.size());
-        List<String> diagnoses = new ArrayList<>();
-        List<String> activity = new ArrayList<>();
-        List<String> failed = new ArrayList<>();
-        List<String> chaosReport = new ArrayList<>();
-        if (runningUrl().isPresent()) {
-            try {
-                Json response = call("GET", mark.map(since -> "requests/" + since).orElse("requests"), null);
-                response.get("diagnoses").items().forEach(entry -> diagnoses.add(entry.get("text").text()));
-                response.get("activity").get("text").text().lines().forEach(activity::add);
-                response.get("failed").items().forEach(entry -> failed.add(entry.get("text").text()));
-                response.get("chaos").get("text").text().lines().forEach(chaosReport::add);
-            } catch (IllegalStateException error) {
-                // This must not hide the test's own failure.
-                failed.add("unknown: " + error.getMessage());
-            }
+    private String askReport(String field, Optional<String> mark) {
+        String text;
+        try {
+            text = call("GET", mark.map(since -> "report/" + since).orElse("report"), null).get(field).text();
+        } catch (IllegalStateException error) {
+            // This must not hide the test's own failure.
+            text = "ottla: there is no report (" + error.getMessage() + "). The last warnings, and the end of the output:\n"
+                    + lastLines().stream().map(line -> "  " + line + "\n").collect(Collectors.joining());
         }
-        chaos().map(Chaos::howToRepeat).ifPresent(chaosReport::add);
-        Map<String, List<String>> sections = new LinkedHashMap<>();
-        sections.put("diagnoses", diagnoses);
-        sections.put(ACTIVITY, activity);
-        sections.put("the broker's last warnings", last);
-        sections.put("the last failed requests", failed);
-        sections.put("chaos", chaosReport);
-        return sections;
+        return text + chaos().map(chaos -> chaos.howToRepeat() + "\n").orElse("");
     }
 
     /**
@@ -232,7 +204,7 @@ public abstract class Controls {
             // A paused node would delay every test by seconds.
             return allRun() ? Optional.of(post("mark", Map.of()).get("mark").text()) : Optional.empty();
         } catch (IllegalStateException error) {
-            // The test must run even if the binary is too old for marks, or requires a login.
+            // The test must run even if the broker requires a login.
             return Optional.empty();
         }
     }
@@ -251,7 +223,7 @@ public abstract class Controls {
         try {
             return pausedNodes.isEmpty() ? post("start", fields).get("start").text() : fallback;
         } catch (IllegalStateException error) {
-            // The test must run even if the binary is too old, or requires a login.
+            // The test must run even if the broker requires a login.
             return fallback;
         }
     }
@@ -268,7 +240,7 @@ public abstract class Controls {
     }
 
     void showFailure(String test, Optional<String> mark) {
-        String report = render(sections(mark));
+        String report = askReport("text", mark);
         if (!report.isEmpty()) {
             System.err.print("ottla: " + test + " failed\n" + report);
         }
@@ -297,13 +269,6 @@ public abstract class Controls {
 
     private List<String> evictMatching(Map<String, ?> fields) {
         return post("evict", fields).get("evicted").items().stream().map(Json::text).collect(Collectors.toList());
-    }
-
-    private static String render(Map<String, List<String>> sections) {
-        return sections.entrySet().stream()
-                .filter(section -> !section.getValue().isEmpty())
-                .map(section -> "ottla: " + section.getKey() + ":\n  " + String.join("\n  ", section.getValue()) + "\n")
-                .collect(Collectors.joining());
     }
 
     /** A fault that is not set yet. A request must match all that is selected. Each call returns a new builder. */
@@ -433,9 +398,6 @@ public abstract class Controls {
     }
 
     private Json call(String method, String path, String body) {
-        if (urls().isEmpty()) {
-            throw new IllegalStateException("this ottla has no test controls: OTTLA_BIN names an older binary");
-        }
         String url = runningUrl()
                 .orElseThrow(() -> new IllegalStateException("no broker runs that could take a test control"));
         try {

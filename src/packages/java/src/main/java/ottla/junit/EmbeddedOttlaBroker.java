@@ -330,8 +330,8 @@ public final class EmbeddedOttlaBroker extends Controls implements EmbeddedKafka
     }
 
     @Override
-    Stream<String> logLines() {
-        return started().logLines();
+    List<String> lastLines() {
+        return started().lastLines();
     }
 
     Map<String, String> addressProperties() {

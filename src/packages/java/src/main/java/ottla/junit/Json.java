@@ -35,7 +35,7 @@ final class Json {
 
     private Json() {}
 
-    /** Returns an empty value if the field is missing, as it may be with an older binary. */
+    /** Returns an empty value if the field is missing. */
     Json get(String name) {
         return fields.getOrDefault(name, new Json());
     }

@@ -7,8 +7,8 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * What is no key of server.properties: {@code new Options().withSchemaRegistry().start(settings)}. It is immutable,
- * and needs no JUnit.
+ * The options that are not in server.properties: {@code new Options().withSchemaRegistry().start(settings)}. It is
+ * immutable, and needs no JUnit.
  */
 public final class Options {
     /** Null for the newest release. */

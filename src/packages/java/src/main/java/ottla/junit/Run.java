@@ -16,10 +16,14 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
 
 /** One run of the binary. It serves when the constructor returns. */
 final class Run {
     private static final int PATIENCE_SECONDS = 60;
+    private static final int WARNINGS_SHOWN = 20;
+    private static final int OUTPUT_LINES_SHOWN = 10;
 
     final String address;
     final List<String> adminUrls;
@@ -27,12 +31,15 @@ final class Run {
     final Optional<Chaos> chaos;
     private final StringBuffer log = new StringBuffer();
     private final CompletableFuture<Void> logEnded = new CompletableFuture<>();
+    private final Path directory;
     private final Process process;
+    private volatile String warningsAtStop;
 
     /** A cluster has null as adminPort: it chooses its own. */
     Run(Binary binary, List<String> arguments, String id, Map<String, ?> settings, Options options, String adminPort,
             String registryPort) throws IOException {
-        Path readyFile = Path.of(directory(id) + ".ready");
+        directory = directory(id);
+        Path readyFile = Path.of(directory + ".ready");
         List<String> words = new ArrayList<>(List.of(binary.path.toString()));
         words.addAll(arguments);
         words.addAll(List.of("--ephemeral", "--ephemeral-id=" + id, "--stop-with-parent", "--ready-file=" + readyFile));
@@ -49,15 +56,13 @@ final class Run {
         }
         chaos = options.chooseChaos();
         chaos.map(Chaos::flags).ifPresent(words::addAll);
-        Path registryFile = directory(id).resolve("schema-registry");
         // A registry that the seed has enabled keeps its port at a restart.
         if (options.hasSchemaRegistry || !List.of("", "0").contains(registryPort)) {
-            words.addAll(List.of("--schema-registry=" + registryPort, "--schema-registry-file=" + registryFile));
+            words.add("--schema-registry=" + registryPort);
         }
-        // Variables, not flags, so that an older binary starts too.
-        Path adminFile = directory(id).resolve("admin");
-        var variables = new HashMap<>(Map.of("OTTLA_TEST_CONTROLS", "1", "OTTLA_ADMIN_FILE", adminFile.toString()));
-        variables.put("OTTLA_SCHEMA_REGISTRY_FILE", registryFile.toString());
+        var variables = new HashMap<>(Map.of("OTTLA_TEST_CONTROLS", "1", "OTTLA_REPORT_DIR", directory.toString()));
+        variables.put("OTTLA_ADMIN_FILE", directory.resolve("admin").toString());
+        variables.put("OTTLA_SCHEMA_REGISTRY_FILE", directory.resolve("schema-registry").toString());
         if (adminPort != null) {
             variables.put("OTTLA_ADMIN_LISTENER", adminPort);
         }
@@ -78,8 +83,9 @@ final class Run {
             throw new IllegalStateException(message, error.getCause());
         }
         address = waitFor(readyFile);
-        adminUrls = Files.exists(adminFile) ? List.of(Files.readString(adminFile).strip().split(",")) : List.of();
-        registryUrl = Files.exists(registryFile) ? Files.readString(registryFile).strip() : "";
+        adminUrls = List.of(read("admin").split(","));
+        registryUrl = read("schema-registry");
+        read("startup-warnings").lines().forEach(line -> System.err.println("ottla: " + line));
     }
 
     /** An --ephemeral-id. It is short, because a cluster has a socket in its directory, whose path has a limit. */
@@ -91,12 +97,23 @@ final class Run {
         return Path.of(Binary.TEMPORARY, "ottla-" + id);
     }
 
-    /** Shows the lines about unknown settings, which a passing test would hide. */
-    static void showSetupWarnings(String log) {
-        log.lines()
-                .filter(line -> line.contains("is no key of a broker")
-                        || line.contains("were supplied but are not used"))
-                .forEach(line -> System.err.println("ottla: " + line));
+    /** The last warnings of all nodes, also from earlier runs, and the end of this run's output. */
+    List<String> lastLines() {
+        String warnings = warningsAtStop == null ? read("warnings") : warningsAtStop;
+        return Stream.concat(last(warnings, WARNINGS_SHOWN), last(log(), OUTPUT_LINES_SHOWN)).collect(Collectors.toList());
+    }
+
+    private static Stream<String> last(String text, int count) {
+        return text.lines().skip(Math.max(0, text.lines().count() - count));
+    }
+
+    /** A missing file counts as empty. */
+    private String read(String name) {
+        try {
+            return Files.readString(directory.resolve(name)).strip();
+        } catch (IOException missing) {
+            return "";
+        }
     }
 
     String log() {
@@ -109,6 +126,9 @@ final class Run {
     }
 
     void stop() {
+        if (warningsAtStop == null) {
+            warningsAtStop = read("warnings");
+        }
         if (Windows.IS_CURRENT) {
             // Here destroy would kill the broker, and leave its data behind.
             try {
@@ -139,7 +159,6 @@ final class Run {
                     Strict.showNotice(line);
                 });
             }
-            showSetupWarnings(log());
         } catch (IOException | RuntimeException error) {
             spawned.completeExceptionally(error);
         } finally {
