@@ -8,7 +8,7 @@ mod accept_loss;
 mod arguments;
 mod balance;
 mod build_info;
-mod chaos;
+mod chaos_flags;
 mod cluster;
 mod completions;
 mod configuration;

@@ -2,7 +2,7 @@
 //!
 //! [`Options`] declares the flags. Only those whose text must be combined with a variable before it has a value are here.
 
-use crate::chaos::{self, ChaosArguments};
+use crate::chaos_flags::{self, ChaosArguments};
 use crate::environment::{is_on, variable};
 use crate::help;
 use clap::parser::ValueSource;
@@ -79,7 +79,7 @@ impl Forwarded {
     pub fn arguments(&self, settings: Option<Settings>) -> Vec<String> {
         let is_replaced =
             |word: &str| matches!(word.split('=').next(), Some("--chaos" | "--chaos-only" | "--schema-registry"));
-        let chaos = settings.into_iter().flat_map(|settings| chaos::arguments(settings, self.options().strict));
+        let chaos = settings.into_iter().flat_map(|settings| chaos_flags::arguments(settings, self.options().strict));
         self.given.iter().filter(|word| !is_replaced(word)).cloned().chain(chaos).collect()
     }
 }

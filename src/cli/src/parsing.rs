@@ -3,7 +3,7 @@
 use crate::arguments::{Arguments, Command};
 use crate::help::{self, Layout, USAGE_ERROR};
 use crate::unknown_command::UnknownCommand;
-use crate::{chaos, scripts, storage_tool};
+use crate::{chaos_flags, scripts, storage_tool};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, FromArgMatches};
 use std::ffi::OsString;
@@ -49,7 +49,9 @@ fn try_parse(line: Vec<OsString>, words: &[String]) -> Result<Arguments, clap::E
         Ok(Arguments { command: Some(Command::Run(given)), .. }) => given.command_arguments(),
         _ => 0,
     };
-    let Some(seed) = chaos::detached_seed(&words[..words.len().saturating_sub(of_command)]) else { return parsed };
+    let Some(seed) = chaos_flags::detached_seed(&words[..words.len().saturating_sub(of_command)]) else {
+        return parsed;
+    };
     Err(clap::Error::raw(ErrorKind::NoEquals, format!("the seed needs an equals sign: write --chaos={seed}\n")))
 }
 

@@ -21,7 +21,7 @@ use self::command::{killed_by, run_command};
 use self::diagnoses::{Collected, FailOn};
 use self::seeds::Seeds;
 use self::signals::Signals;
-use crate::chaos;
+use crate::chaos_flags;
 use ottla_broker::boot::{Options, explain_config};
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -48,7 +48,7 @@ async fn execute(arguments: &mut RunArguments) -> io::Result<i32> {
     let mut signals = Signals::listen()?;
     arguments.node.flags.resolve().map_err(io::Error::other)?;
     let options = arguments.node.options();
-    chaos::check_nodes(options.chaos, arguments.nodes).map_err(io::Error::other)?;
+    chaos_flags::check_nodes(options.chaos, arguments.nodes).map_err(io::Error::other)?;
     let Some(first) = options.chaos else { return with_broker(arguments, None, &mut signals).await };
     let mut seeds = Seeds::new(first, options.strict, arguments.repeat, arguments.command.len());
     while !seeds.have_all_passed() {

@@ -4,7 +4,7 @@ use crate::build_info::{COMMIT, UNOPTIMISED_NOTICE};
 use crate::configuration::Configuration;
 use crate::environment::{ADMIN_FILE_VARIABLE, READY_FILE_VARIABLE, STOP_WITH_STDIN_VARIABLE, is_on, path_in};
 use crate::node_flags::NodeFlags;
-use crate::{chaos, help, logging, schema_registry};
+use crate::{chaos_flags, help, logging, schema_registry};
 use clap::Args;
 use ottla_broker::boot::{Options, StartError, run_command};
 use ottla_broker::telemetry::lines::LINES;
@@ -69,7 +69,7 @@ pub fn run_by(mut flags: NodeFlags, node: impl FnOnce(Options) -> Result<(), Sta
         tracing::info!(target: "kafka.Kafka$", "{notice}");
     }
     if let Some(settings) = options.chaos {
-        chaos::log_usage(settings, !options.admin_peers.is_empty());
+        chaos_flags::log_usage(settings, !options.admin_peers.is_empty());
     }
     let Err(error) = node(options) else {
         LINES.finish();

@@ -3,7 +3,7 @@
 
 use super::ports::{Reservation, free_ports};
 use super::{ClusterArguments, NODES_MAX, say};
-use crate::chaos::REPORT_PATH;
+use crate::chaos_flags::REPORT_PATH;
 use crate::environment::path_in;
 use ottla_broker::boot::write_ready_file;
 use ottla_broker::seed;

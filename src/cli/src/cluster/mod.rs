@@ -226,7 +226,7 @@ async fn execute(mut arguments: ClusterArguments) -> io::Result<()> {
     // A random seed is picked once, so that all nodes have the same one, also after a restart.
     arguments.node.flags.resolve().map_err(io::Error::other)?;
     prepare::check_declared(&arguments)?.iter().for_each(|warning| say(warning));
-    crate::chaos::check_nodes(arguments.node.options().chaos, arguments.nodes).map_err(io::Error::other)?;
+    crate::chaos_flags::check_nodes(arguments.node.options().chaos, arguments.nodes).map_err(io::Error::other)?;
     let http_ports = HttpPorts::choose(&arguments)?;
     let signals = Signals::new()?;
     let dir = claim_dir(&arguments)?;

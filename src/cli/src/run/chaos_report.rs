@@ -1,7 +1,7 @@
 //! Fetches the chaos report from the broker's admin listeners, and formats it.
 
 use super::signals::Signals;
-use crate::chaos::REPORT_PATH;
+use crate::chaos_flags::REPORT_PATH;
 use ottla_security::http::{self, Method, Proxies, StatusCode, Url};
 use ottla_security::{JavaOptions, Keys};
 use serde_json::Value;

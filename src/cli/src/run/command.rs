@@ -7,7 +7,7 @@ use super::seeds::Seeds;
 use super::signals::Signals;
 use super::variables::Addresses;
 use super::{interim, report, ui_on_failure};
-use crate::{chaos, cluster};
+use crate::{chaos_flags, cluster};
 use ottla_os::child::{Terminal, spawn_in_job};
 use ottla_os::shell;
 use ottla_os::signal::Signal;
@@ -53,7 +53,7 @@ pub async fn run_command(
     }
     if let Some(seeds) = &seeds {
         // Brokers that the command's test packages start are then under chaos too.
-        command.envs(chaos::variables(seeds.current));
+        command.envs(chaos_flags::variables(seeds.current));
         seeds.announce();
     }
     let (mut child, _job) = match spawn_in_job(&mut command, Terminal::Shared) {

@@ -7,7 +7,7 @@ use ottla_os::shell::quoted;
 pub fn command_line(settings: Settings, strict: bool, command_words: usize) -> String {
     let words = Vec::from_iter(std::env::args_os().map(|word| word.to_string_lossy().into_owned()));
     let (own, command) = words.split_at(words.len().saturating_sub(command_words));
-    let chaos = crate::chaos::arguments(settings, strict);
+    let chaos = crate::chaos_flags::arguments(settings, strict);
     let line = [without_chaos(own), chaos, vec!["--".to_owned()], command.to_vec()].concat();
     Vec::from_iter(line.iter().map(|word| quoted(word))).join(" ")
 }
