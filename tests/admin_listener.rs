@@ -12,11 +12,11 @@ fn options(admin: &str) -> Options {
 
 /// Returns the complete response, or nothing if the port is closed.
 pub fn send(address: SocketAddr, request: &str) -> String {
-    let mut answer = String::new();
+    let mut response = String::new();
     if let Ok(mut stream) = TcpStream::connect(address) {
-        let _ = stream.write_all(request.as_bytes()).and_then(|()| stream.read_to_string(&mut answer));
+        let _ = stream.write_all(request.as_bytes()).and_then(|()| stream.read_to_string(&mut response));
     }
-    answer
+    response
 }
 
 pub fn get(address: SocketAddr, path: &str) -> String {
@@ -114,8 +114,8 @@ fn probes_succeed_despite_malformed_and_stalled_connections() {
         ("\0\0\0\x10", 400, "\r\n\r\n"),
         (&format!("GET /{}", "a".repeat(16_379)), 431, "\r\n\r\n"),
     ] {
-        let answer = send(address, request);
-        assert!(answer.get(8..13) == Some(&format!(" {status} ")) && answer.ends_with(end), "{answer}");
+        let response = send(address, request);
+        assert!(response.get(8..13) == Some(&format!(" {status} ")) && response.ends_with(end), "{response}");
     }
     assert!(get(address, "/metrics").contains("\nkafka_server_kafkaserver_brokerstate 3"));
     node.stop().unwrap();
@@ -152,11 +152,11 @@ fn a_broker_that_waits_for_its_controller_is_healthy_and_not_ready() {
 fn an_unusable_address_fails_startup() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
-    let refusal = |admin: &str| start(options(admin)).unwrap_err().message;
-    let text = refusal(&port.to_string());
+    let rejection = |admin: &str| start(options(admin)).unwrap_err().message;
+    let text = rejection(&port.to_string());
     assert!(text.contains(&format!("cannot bind to 127.0.0.1:{port}")), "{text}");
     assert!(text.ends_with("choose another with --admin-listener or OTTLA_ADMIN_LISTENER."), "{text}");
     for wrong in ["localhost", ":9404", "65536"] {
-        assert!(refusal(wrong).contains(&format!("{wrong:?}, but must be PORT or HOST:PORT")));
+        assert!(rejection(wrong).contains(&format!("{wrong:?}, but must be PORT or HOST:PORT")));
     }
 }

@@ -41,10 +41,10 @@ fn records_acknowledged_for_a_topic_id_are_only_in_that_topic() {
                     let request =
                         ProduceRequest::default().with_acks(-1).with_timeout_ms(10_000).with_topic_data(vec![data]);
                     let mut response = client.call(&request, 13);
-                    let answer = response.responses.remove(0).partition_responses.remove(0);
-                    assert!(EXPECTED.contains(&answer.error_code), "{answer:?}");
-                    if answer.error_code == 0 {
-                        let before = acknowledged.lock().unwrap().insert((id, answer.base_offset), value);
+                    let reply = response.responses.remove(0).partition_responses.remove(0);
+                    assert!(EXPECTED.contains(&reply.error_code), "{reply:?}");
+                    if reply.error_code == 0 {
+                        let before = acknowledged.lock().unwrap().insert((id, reply.base_offset), value);
                         assert_eq!(before, None, "two records at one offset");
                     }
                 }

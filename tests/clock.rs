@@ -44,7 +44,7 @@ fn an_idle_connection_is_closed_by_the_clock_of_its_own_node() {
 }
 
 #[test]
-fn a_fetch_that_may_wait_for_an_hour_is_answered_after_it() {
+fn a_fetch_that_may_wait_for_an_hour_gets_a_response_after_it() {
     with_clock(&[NEVER_IDLE], |broker, clock| {
         let mut client = broker.connect();
         create(&mut client, "t", 1, &[]);

@@ -15,9 +15,9 @@ const COMPACT: &[(&str, &str)] =
     &[("cleanup.policy", "compact"), ("internal.segment.bytes", "4000"), ("min.cleanable.dirty.ratio", "0.001")];
 
 fn put(client: &mut Client, topic: &str, key: &str, value: &str) -> i64 {
-    let answer = produce(client, topic, keyed(key, value));
-    assert_eq!(answer.error_code, 0);
-    answer.base_offset
+    let response = produce(client, topic, keyed(key, value));
+    assert_eq!(response.error_code, 0);
+    response.base_offset
 }
 
 /// Reads all records of the topic's first partition.

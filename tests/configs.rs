@@ -349,7 +349,7 @@ fn invalid_setting_changes_get_kafkas_errors() {
 }
 
 #[test]
-fn changes_take_effect_before_they_are_answered() {
+fn changes_take_effect_before_their_response() {
     let broker = Broker::start();
     let mut client = broker.connect();
     let topic = unique("altered");
@@ -402,8 +402,8 @@ fn a_resource_that_occurs_twice_is_rejected() {
     let mut request = alter_request(TOPIC, &topic, &[("retention.ms", SET, Some("5"))]);
     request.resources.extend(alter_request(TOPIC, &topic, &[("flush.ms", SET, Some("5"))]).resources);
     let response = client.call(&request, 1);
-    let told: Vec<(i16, &str)> =
+    let returned: Vec<(i16, &str)> =
         response.responses.iter().map(|r| (r.error_code, r.error_message.as_deref().unwrap_or(""))).collect();
-    assert_eq!(told, [(42, "Each resource must appear at most once."); 2]);
+    assert_eq!(returned, [(42, "Each resource must appear at most once."); 2]);
     assert_eq!(value(&mut client, &topic, "retention.ms").1, 5);
 }

@@ -58,7 +58,7 @@ fn cluster(client: &mut Client, version: i16, endpoint_type: i8) -> DescribeClus
     client.call(&if version > 0 { request.with_endpoint_type(endpoint_type) } else { request }, version)
 }
 
-fn refusal(response: &DescribeClusterResponse) -> (i16, String, usize, i32) {
+fn rejection(response: &DescribeClusterResponse) -> (i16, String, usize, i32) {
     let text = response.error_message.as_ref().map(ToString::to_string).unwrap_or_default();
     (response.error_code, text, response.brokers.len(), response.controller_id.0)
 }
@@ -85,12 +85,12 @@ fn each_kind_of_listener_describes_its_own_endpoints() {
             format!("The request was sent to an endpoint of type {own}, but we wanted an endpoint of type {other}");
         (code, text, 0, -1)
     };
-    assert_eq!(refusal(&cluster(&mut at_broker, 2, 2)), wrong("BROKER", "CONTROLLER", 114));
-    assert_eq!(refusal(&cluster(&mut at_controller, 1, 1)), wrong("CONTROLLER", "BROKER", 114));
-    assert_eq!(refusal(&cluster(&mut at_controller, 0, 1)), wrong("CONTROLLER", "BROKER", 42));
+    assert_eq!(rejection(&cluster(&mut at_broker, 2, 2)), wrong("BROKER", "CONTROLLER", 114));
+    assert_eq!(rejection(&cluster(&mut at_controller, 1, 1)), wrong("CONTROLLER", "BROKER", 114));
+    assert_eq!(rejection(&cluster(&mut at_controller, 0, 1)), wrong("CONTROLLER", "BROKER", 42));
     let unknown = (115, "Unsupported endpoint type 7".to_owned(), 0, -1);
-    assert_eq!(refusal(&cluster(&mut at_broker, 1, 7)), unknown);
-    assert_eq!(refusal(&cluster(&mut at_controller, 2, 7)), unknown);
+    assert_eq!(rejection(&cluster(&mut at_broker, 1, 7)), unknown);
+    assert_eq!(rejection(&cluster(&mut at_controller, 2, 7)), unknown);
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn a_controller_alters_configurations_without_the_checks_of_a_broker() {
 }
 
 #[test]
-fn a_resource_that_is_named_twice_is_answered_once() {
+fn a_resource_that_is_named_twice_is_returned_once() {
     let broker = Broker::with(&[]);
     let mut controller = broker.connect_to_controller();
     assert_eq!(controller.call(&create_request("t", 1, &[]), 7).topics[0].error_code, 0);
@@ -191,14 +191,14 @@ fn a_resource_that_is_named_twice_is_answered_once() {
     };
     let resources = vec![resource(TOPIC, "t"), resource(TOPIC, "t"), resource(LOGGER, "1"), resource(77, "x")];
     let response = controller.call(&AlterConfigsRequest::default().with_resources(resources), 2);
-    let mut told: Vec<(i8, i16, String)> = response
+    let mut returned: Vec<(i8, i16, String)> = response
         .responses
         .into_iter()
         .map(|r| (r.resource_type, r.error_code, r.error_message.unwrap_or_default().to_string()))
         .collect();
-    told.sort();
+    returned.sort();
     assert_eq!(
-        told,
+        returned,
         [
             (TOPIC, 42, "Duplicate resource.".to_owned()),
             (LOGGER, 42, "Unexpected resource type BROKER_LOGGER.".to_owned()),

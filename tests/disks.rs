@@ -312,7 +312,7 @@ fn a_first_startup_that_was_interrupted_while_formatting_can_be_repeated() {
 }
 
 #[test]
-fn a_full_disk_refuses_appends_and_serves_everything_else_until_there_is_room() {
+fn a_full_disk_rejects_appends_and_serves_everything_else_until_there_is_space() {
     let world = World::new();
     let mut client = world.connect();
     let topic = unique("full");
@@ -354,7 +354,7 @@ fn values_of(client: &mut Client, topic: &str, partition: i32, offset: i64) -> V
 }
 
 #[test]
-fn topics_that_were_made_without_room_or_descriptors_serve_once_there_are_some() {
+fn topics_that_were_made_without_disk_space_or_descriptors_serve_once_there_are_some() {
     for fault in [Fault::Full, Fault::Descriptors] {
         let mut world = World::new();
         let mut client = world.connect();
@@ -380,8 +380,8 @@ fn one_directory_is_offline(world: &World, client: &mut Client, topic: &str, los
     wait_for("the failure", || fetch_code(&mut other, topic, lost) == STORAGE_ERROR);
     // The controller has been notified.
     wait_for("no leader", || {
-        let answer = metadata(client, topic);
-        let partition = answer.topics[0].partitions.iter().find(|p| p.partition_index == lost).unwrap();
+        let response = metadata(client, topic);
+        let partition = response.topics[0].partitions.iter().find(|p| p.partition_index == lost).unwrap();
         partition.error_code == LEADER_NOT_AVAILABLE
             && partition.leader_id == BrokerId(-1)
             && partition.offline_replicas == [BrokerId(1)]
@@ -389,8 +389,8 @@ fn one_directory_is_offline(world: &World, client: &mut Client, topic: &str, los
     // Another thread takes the replica offline. Until then it responds as a non-leader, as in Kafka.
     wait_for("the replica to be offline", || match produce_code(client, topic, lost) {
         NOT_LEADER_OR_FOLLOWER => false,
-        refused => {
-            assert_eq!(refused, STORAGE_ERROR);
+        rejected => {
+            assert_eq!(rejected, STORAGE_ERROR);
             true
         }
     });
@@ -580,7 +580,7 @@ fn a_process_without_descriptors_flushes_when_it_has_some() {
 }
 
 #[test]
-fn a_move_that_was_refused_for_a_while_ends_and_leaves_one_log() {
+fn a_move_that_was_rejected_for_a_while_ends_and_leaves_one_log() {
     for fault in [Fault::Descriptors, Fault::Denied] {
         // Checkpoints are rare here, so that the move is the first operation to hit the fault.
         let mut world = World::with(&["log.flush.offset.checkpoint.interval.ms=600000"]);
@@ -616,7 +616,7 @@ fn a_move_that_was_refused_for_a_while_ends_and_leaves_one_log() {
 }
 
 #[test]
-fn moves_that_wait_for_room_do_not_hold_up_the_one_that_makes_some() {
+fn moves_that_wait_for_disk_space_do_not_hold_up_the_one_that_frees_some() {
     let world = World::new();
     let mut client = world.connect();
     let (full, other) = (world.dir.path().join("a"), world.dir.path().join("b"));
@@ -738,7 +738,7 @@ fn with_flush_messages_a_follower_reports_only_synced_records() {
 }
 
 #[test]
-fn a_broker_without_a_controller_waits_for_room_for_the_metadata_too() {
+fn a_broker_without_a_controller_waits_for_disk_space_for_the_metadata_too() {
     let first = Broker::with(&[]);
     let mut client = first.connect();
     let mut world = second(&first);
@@ -784,7 +784,7 @@ fn a_broker_whose_logs_take_longer_to_load_than_its_session_lasts_is_not_fenced(
 }
 
 /// Stops a node, lets `spoil` make the directory of `lost` unusable, and checks the node after a restart.
-fn starts_without(spoil: impl Fn(&Path), mend: impl Fn(&Path)) {
+fn starts_without(spoil: impl Fn(&Path), fix: impl Fn(&Path)) {
     let mut world = World::new();
     let mut client = world.connect();
     let topic = unique("unusable");
@@ -813,7 +813,7 @@ fn starts_without(spoil: impl Fn(&Path), mend: impl Fn(&Path)) {
     assert!(!other.join(format!("{topic}-{lost}")).exists());
     drop(client);
     world.stop();
-    mend(&dir);
+    fix(&dir);
     world.start(&[]);
     let mut client = world.connect();
     assert_eq!(values_of(&mut client, &topic, lost, 0).len(), 1, "nothing acknowledged is lost");
@@ -865,7 +865,7 @@ fn a_node_starts_without_a_log_directory_that_cannot_be_read() {
 
 #[test]
 fn a_node_does_not_start_without_its_metadata_or_without_any_log_directory() {
-    let refusal = |spoiled: &[&str]| {
+    let rejection = |spoiled: &[&str]| {
         let mut world = World::new();
         world.stop();
         for name in spoiled {
@@ -882,11 +882,11 @@ fn a_node_does_not_start_without_its_metadata_or_without_any_log_directory() {
         let started = start_on(Options { overrides, ..Options::default() }, Arc::new(world.disk.clone()));
         (started.unwrap_err().to_string(), world.dir.path().to_owned())
     };
-    let (said, root) = refusal(&["metadata"]);
+    let (said, root) = rejection(&["metadata"]);
     let expected =
         format!("Encountered I/O error in metadata log directory {}/metadata. Cannot continue.", root.display());
     assert!(said.starts_with(&expected), "{said}");
-    let (said, root) = refusal(&["a", "b"]);
+    let (said, root) = rejection(&["a", "b"]);
     let root = root.display();
     assert_eq!(
         said,
@@ -900,11 +900,11 @@ fn a_node_does_not_start_without_its_metadata_or_without_any_log_directory() {
 fn only_reads_of_a_corrupt_batch_get_an_error() {
     // These are the positions of the batch length, the leader epoch and a record value.
     for place in [8, 12, 500] {
-        damage_the_second_batch_at(place);
+        corrupt_the_second_batch_at(place);
     }
 }
 
-fn damage_the_second_batch_at(place: usize) {
+fn corrupt_the_second_batch_at(place: usize) {
     const CORRUPT_MESSAGE: i16 = 2;
     let mut world = World::new();
     let mut client = world.connect();

@@ -2,7 +2,9 @@
 
 use crate::client::Client;
 use crate::fixture::*;
-use kafka_protocol::messages::alter_configs_request::{AlterConfigsResource as Whole, AlterableConfig as WholeConfig};
+use kafka_protocol::messages::alter_configs_request::{
+    AlterConfigsResource as LegacyResource, AlterableConfig as LegacyConfig,
+};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -51,9 +53,9 @@ fn unset(client: &mut Client, kind: i8, name: &str, key: &str) {
 
 /// Replaces all settings of a resource with AlterConfigs.
 fn replace(client: &mut Client, kind: i8, name: &str, configs: &[(&str, Option<&str>)]) -> (i16, String) {
-    let configs = configs.iter().map(|(key, value)| WholeConfig::default().with_name(s(key)).with_value(value.map(s)));
+    let configs = configs.iter().map(|(key, value)| LegacyConfig::default().with_name(s(key)).with_value(value.map(s)));
     let resource =
-        Whole::default().with_resource_type(kind).with_resource_name(s(name)).with_configs(configs.collect());
+        LegacyResource::default().with_resource_type(kind).with_resource_name(s(name)).with_configs(configs.collect());
     let request = AlterConfigsRequest::default().with_resources(vec![resource]);
     let result = client.call(&request, 2).responses.remove(0);
     (result.error_code, result.error_message.map(|m| m.to_string()).unwrap_or_default())
@@ -77,7 +79,7 @@ fn shown(client: &mut Client, kind: i8, name: &str, key: &str) -> (Option<String
     (text(&entry.value), entry.config_source, synonyms.collect())
 }
 
-fn set_keys(client: &mut Client, kind: i8, name: &str) -> Vec<(String, Option<String>)> {
+fn set_settings(client: &mut Client, kind: i8, name: &str) -> Vec<(String, Option<String>)> {
     let dynamic = |source| if kind == TOPIC { source == 1 } else { matches!(source, 2 | 3 | 7 | 8) };
     let mut keys: Vec<_> = describe(client, kind, name)
         .into_iter()
@@ -214,7 +216,7 @@ fn invalid_broker_settings_get_kafkas_errors() {
     for (name, change, code, text) in cases {
         assert_eq!(alter(&mut client, BROKER, name, &[*change]), (*code, text.clone()), "{change:?}");
     }
-    assert_eq!(set_keys(&mut client, BROKER, "1"), [("min.insync.replicas".to_owned(), Some("1".to_owned()))]);
+    assert_eq!(set_settings(&mut client, BROKER, "1"), [("min.insync.replicas".to_owned(), Some("1".to_owned()))]);
     // An unknown setting is stored, and described as sensitive.
     set(&mut client, BROKER, "1", "no.such.key", "x");
     assert_eq!(shown(&mut client, BROKER, "1", "no.such.key").0, None);
@@ -239,12 +241,12 @@ fn legacy_alter_configs_replaces_all_settings() {
     let mut client = broker.connect();
     create(&mut client, "t", 1, &[("retention.ms", "5"), ("flush.ms", "6")]);
     assert_eq!(replace(&mut client, TOPIC, "t", &[("flush.ms", Some("7"))]), (0, String::new()));
-    assert_eq!(set_keys(&mut client, TOPIC, "t"), [("flush.ms".to_owned(), Some("7".to_owned()))]);
+    assert_eq!(set_settings(&mut client, TOPIC, "t"), [("flush.ms".to_owned(), Some("7".to_owned()))]);
     set(&mut client, BROKER, "1", "log.retention.ms", "5000");
     assert_eq!(replace(&mut client, BROKER, "1", &[("log.segment.bytes", Some("2000000"))]).0, 0);
     assert_eq!(shown(&mut client, BROKER, "1", "log.retention.ms").0, None);
     assert_eq!(shown(&mut client, BROKER, "1", "log.segment.bytes").0, Some("2000000".into()));
-    let told = [
+    let returned = [
         replace(&mut client, TOPIC, "t", &[("flush.ms", None)]),
         replace(&mut client, TOPIC, "t", &[("flush.ms", Some("1")), ("flush.ms", Some("2"))]),
         replace(&mut client, TOPIC, "t", &[("no.such", Some("1"))]),
@@ -262,10 +264,10 @@ fn legacy_alter_configs_replaces_all_settings() {
         (42, "Unknown resource type 8"),
         (42, "Unknown resource type 0"),
     ];
-    for (told, (code, text)) in told.iter().zip(expected) {
-        assert_eq!((told.0, told.1.as_str()), (code, text));
+    for (returned, (code, text)) in returned.iter().zip(expected) {
+        assert_eq!((returned.0, returned.1.as_str()), (code, text));
     }
-    assert_eq!(set_keys(&mut client, TOPIC, "t"), [("flush.ms".to_owned(), Some("7".to_owned()))]);
+    assert_eq!(set_settings(&mut client, TOPIC, "t"), [("flush.ms".to_owned(), Some("7".to_owned()))]);
 }
 
 #[test]
@@ -289,7 +291,7 @@ fn groups_and_client_metrics_keep_what_is_set() {
         let text = format!("Can't {what} to key metrics because its type is not LIST.");
         assert_eq!(alter(&mut client, METRICS, &sub, &[("metrics", op, Some("c."))]), (40, text));
     }
-    let refused = [
+    let rejected = [
         (GROUP, "", key, "50000", 42, "Default group resources are not allowed."),
         (
             GROUP,
@@ -302,7 +304,7 @@ fn groups_and_client_metrics_keep_what_is_set() {
         (GROUP, group.as_str(), "no.such", "1", 40, "Unknown group config name: no.such"),
         (METRICS, sub.as_str(), "no.such", "1", 42, "Unknown client metrics configuration: no.such"),
     ];
-    for (kind, name, key, value, code, text) in refused {
+    for (kind, name, key, value, code, text) in rejected {
         assert_eq!(alter(&mut client, kind, name, &[(key, SET, Some(value))]), (code, text.to_owned()));
     }
 }
@@ -499,11 +501,11 @@ fn a_cordoned_directory_gets_no_new_partitions() {
     create(&mut client, "one", 5, &[]);
     assert_eq!((partitions_in(&a, "one-"), partitions_in(&b, "one-")), (0, 5));
     assert_eq!(alter(&mut client, BROKER, "1", &[("cordoned.log.dirs", APPEND, Some(&b))]), (0, String::new()));
-    let told = "All brokers are currently fenced, or have all their log directories cordoned.";
+    let returned = "All brokers are currently fenced, or have all their log directories cordoned.";
     wait_for("the controller's update", || {
         let request = create_request(&unique("refused"), 1, &[]).with_validate_only(true);
         let result = client.call(&request, 7).topics.remove(0);
-        result.error_message.as_ref().is_some_and(|text| text.contains(told))
+        result.error_message.as_ref().is_some_and(|text| text.contains(returned))
     });
     unset(&mut client, BROKER, "1", "cordoned.log.dirs");
     wait_for("the controller's update", || client.call(&create_request("two", 6, &[]), 7).topics[0].error_code == 0);
@@ -550,9 +552,9 @@ fn listeners_are_added_and_removed_while_the_node_runs() {
     let mut client = broker.connect();
     let mut extra = Client::connect(address);
     assert_eq!(extra.call(&ApiVersionsRequest::default(), 0).error_code, 0);
-    let refused = alter(&mut client, BROKER, "1", &[("listeners", SET, Some(&with(",SECURE://127.0.0.1:0")))]);
-    assert_eq!(refused.0, 42);
-    assert!(refused.1.contains("TLS needs a key"), "{}", refused.1);
+    let rejected = alter(&mut client, BROKER, "1", &[("listeners", SET, Some(&with(",SECURE://127.0.0.1:0")))]);
+    assert_eq!(rejected.0, 42);
+    assert!(rejected.1.contains("TLS needs a key"), "{}", rejected.1);
     unset(&mut client, BROKER, "1", "listeners");
     assert!(extra.is_closed());
     wait_for("the listener's end", || std::net::TcpStream::connect(address).is_err());

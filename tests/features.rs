@@ -37,7 +37,7 @@ pub fn update(client: &mut Client, updates: &[(&str, i16, i8)]) -> (i16, Option<
     (response.error_code, response.error_message.map(|text| text.to_string()))
 }
 
-fn refused(text: &str) -> (i16, Option<String>) {
+fn rejected(text: &str) -> (i16, Option<String>) {
     (95, Some(format!("{PREFIX}{text}")))
 }
 
@@ -72,14 +72,14 @@ fn validate_only_and_partly_invalid_updates_change_nothing() {
     let text =
         "Invalid update version 3 for feature transaction.version. Local controller 1 only supports versions 0-2";
     let both = [("group.version", 0, 2), ("transaction.version", 3, 1)];
-    assert_eq!(update(&mut client, &both), refused(text));
+    assert_eq!(update(&mut client, &both), rejected(text));
     assert_eq!(finalized(&mut client).0, before);
     let text = "Unsupported metadata.version downgrade from 33 to 29. \
                 Unsafe metadata downgrade is not supported in this version.";
-    assert_eq!(update(&mut client, &[("metadata.version", 29, 3)]), refused(text));
+    assert_eq!(update(&mut client, &[("metadata.version", 29, 3)]), rejected(text));
     let text = "Invalid update version 2 for feature transaction.version. Can't downgrade to a newer version.";
     assert_eq!(update(&mut client, &[("transaction.version", 1, 2)]), DONE);
-    assert_eq!(update(&mut client, &[("transaction.version", 2, 2)]), refused(text));
+    assert_eq!(update(&mut client, &[("transaction.version", 2, 2)]), rejected(text));
     // If a request names a feature twice, the last entry applies.
     assert_eq!(update(&mut client, &[("transaction.version", 9, 1), ("transaction.version", 2, 1)]), DONE);
 }
@@ -92,7 +92,7 @@ fn the_first_version_knows_no_downgrades() {
     let response = client.call(&request(&[]).with_feature_updates(vec![down]), 0);
     let text = "Invalid update version 0 for feature group.version. Can't downgrade the version of this feature without \
                 setting the upgrade type to either safe or unsafe downgrade.";
-    assert_eq!((response.error_code, response.error_message.map(|t| t.to_string())), refused(text));
+    assert_eq!((response.error_code, response.error_message.map(|t| t.to_string())), rejected(text));
     assert!(response.results.is_empty());
     let response = client.call(&request(&[("group.version", 1, 1)]), 1);
     let results: Vec<_> = response.results.iter().map(|r| (r.feature.as_str(), r.error_code)).collect();
@@ -139,7 +139,7 @@ fn a_static_quorum_becomes_a_dynamic_one() {
     assert_eq!(finalized(&mut client).0["kraft.version"], 1);
     assert_eq!(update(&mut client, &up), DONE, "there already");
     let text = "Invalid update version 0 for feature kraft.version. Can't downgrade the version of this feature.";
-    assert_eq!(update(&mut client, &[("kraft.version", 0, 2)]), refused(text));
+    assert_eq!(update(&mut client, &[("kraft.version", 0, 2)]), rejected(text));
     let voters = |client: &mut Client| {
         let partition = describe_quorum_request::PartitionData::default();
         let topic = describe_quorum_request::TopicData::default()

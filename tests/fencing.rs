@@ -34,26 +34,26 @@ fn nothing_acknowledged_is_lost_while_leaderships_come_and_go() {
     wait_for("a topic", || client.call(&create_request(&topic, 1, &[]), 7).topics[0].error_code == 0);
     find_coordinator(&mut client, &group);
     let mut acknowledged = Vec::new();
-    let (mut last_committed, mut refused) = (-1, [0, 0]);
+    let (mut last_committed, mut rejected) = (-1, [0, 0]);
     let until = Instant::now() + Duration::from_secs(2);
-    let patience = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + Duration::from_secs(30);
     loop {
         let enough = Instant::now() >= until && !acknowledged.is_empty() && last_committed >= 0;
         // Stop once both a produce and a commit have been rejected, or at the deadline.
-        if enough && (refused.iter().all(|n| *n > 0) || Instant::now() >= patience) {
+        if enough && (rejected.iter().all(|n| *n > 0) || Instant::now() >= deadline) {
             break;
         }
         let value = acknowledged.len().to_string();
-        let answer = produce(&mut client, &topic, batch(&[&value]));
-        match answer.error_code {
-            0 => acknowledged.push((answer.base_offset, value)),
-            6 => refused[0] += 1,
+        let response = produce(&mut client, &topic, batch(&[&value]));
+        match response.error_code {
+            0 => acknowledged.push((response.base_offset, value)),
+            6 => rejected[0] += 1,
             other => panic!("{other}"),
         }
-        let answer = client.call(&commit(&topic, &group, acknowledged.len() as i64), 8);
-        match answer.topics[0].partitions[0].error_code {
+        let response = client.call(&commit(&topic, &group, acknowledged.len() as i64), 8);
+        match response.topics[0].partitions[0].error_code {
             0 => last_committed = acknowledged.len() as i64,
-            14..=16 => refused[1] += 1,
+            14..=16 => rejected[1] += 1,
             other => panic!("{other}"),
         }
         match committed(&mut client, &topic, &group) {
@@ -65,7 +65,7 @@ fn nothing_acknowledged_is_lost_while_leaderships_come_and_go() {
         assert_eq!(brokers.len(), 1, "a client that is told of no broker may never come back");
         std::thread::sleep(Duration::from_millis(1));
     }
-    assert!(refused[0] > 0 && refused[1] > 0, "it was never fenced: {refused:?}");
+    assert!(rejected[0] > 0 && rejected[1] > 0, "it was never fenced: {rejected:?}");
     let mut found = Vec::new();
     wait_for("a leader", || {
         let partition = fetch(&mut client, &topic, 0);

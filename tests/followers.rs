@@ -158,7 +158,7 @@ impl Asked {
     }
 
     /// Sends the record at `offset`.
-    fn answer(self, topic_id: Uuid, offset: i64) -> Client {
+    fn send_record(self, topic_id: Uuid, offset: i64) -> Client {
         let mut record = BatchBuilder::new(offset);
         let record = record.partition_leader_epoch(0).append_kv(now_ms(), None, Some(b"v")).build().unwrap();
         let partition =
@@ -323,7 +323,7 @@ fn replicas_that_are_out_of_range_take_two_requests_and_hold_up_no_other() {
         let _waiting = node.replicas.get(topic_id, 1).unwrap().with_partition(|_, _| {
             let mut by = first.respond(topic_id, (1..=count).map(out_of_range).collect());
             assert_eq!([7, 9].map(|offset| respond_with_offset(&mut by, offset)), [count as usize; 2]);
-            let waiting = Asked::next(Asked::next(by).answer(topic_id, 0));
+            let waiting = Asked::next(Asked::next(by).send_record(topic_id, 0));
             assert_eq!(waiting.named(), [(0, 1)]);
             waiting
         });
@@ -359,8 +359,8 @@ fn a_broker_with_a_replica_out_of_sync_is_ready_and_not_in_sync() {
     replicated_on(&mut broker.connect(), "t", 1, [2, 1]);
     assert!(get(address, "/in-sync").starts_with("HTTP/1.1 200"));
     leave_only_the_other_in_sync(&broker, broker.node().unwrap().node().metadata.image().topic("t").unwrap().id);
-    let answer = get(address, "/in-sync");
-    assert!(answer.starts_with("HTTP/1.1 503") && answer.ends_with("not in sync: 1, such as t-0\n"), "{answer}");
+    let response = get(address, "/in-sync");
+    assert!(response.starts_with("HTTP/1.1 503") && response.ends_with("not in sync: 1, such as t-0\n"), "{response}");
     assert!(get(address, "/ready").starts_with("HTTP/1.1 200"));
 }
 
@@ -382,8 +382,8 @@ fn the_probe_of_a_secured_broker_counts_replicas_without_naming_them() {
     let _follower = Follower::join(&broker);
     replicated_on(&mut broker.connect(), "t", 1, [2, 1]);
     leave_only_the_other_in_sync(&broker, broker.node().unwrap().node().metadata.image().topic("t").unwrap().id);
-    let answer = get(address, "/in-sync");
-    assert!(answer.starts_with("HTTP/1.1 503") && answer.ends_with("not in sync: 1\n"), "{answer}");
+    let response = get(address, "/in-sync");
+    assert!(response.starts_with("HTTP/1.1 503") && response.ends_with("not in sync: 1\n"), "{response}");
 }
 
 #[test]
@@ -400,11 +400,11 @@ fn replication_progresses_while_partitions_keep_being_added() {
     for _ in 0..5 {
         replicated_on(&mut client, &unique("led-by-another"), 1, [2, 1]);
     }
-    let second = Asked::next(first.answer(topic_id, 0));
+    let second = Asked::next(first.send_record(topic_id, 0));
     wait_for("the first record", || end() == 1);
     // A follower is not affected by which other replicas are in the ISR.
     leave_only_the_other_in_sync(&broker, topic_id);
-    second.answer(topic_id, 1);
+    second.send_record(topic_id, 1);
     wait_for("the second record", || end() == 2);
 }
 
@@ -501,7 +501,7 @@ fn a_follower_reports_a_deletion_to_a_leader_that_has_lost_it() {
     let (topic_id, asked) = followed(&broker, &other, 1);
     let starting_at =
         |start| vec![fetch_response::PartitionData::default().with_high_watermark(1).with_log_start_offset(start)];
-    let asked = Asked::next(asked.answer(topic_id, 0));
+    let asked = Asked::next(asked.send_record(topic_id, 0));
     let asked = Asked::next(asked.respond_with_tags(topic_id, starting_at(1), first_record_deleted(topic_id)));
     assert!(asked.request.unknown_tagged_fields.is_empty());
     let asked = Asked::next(asked.respond(topic_id, starting_at(0)));
@@ -587,15 +587,15 @@ fn a_follower_never_receives_a_log_start_beyond_the_records_that_it_gets() {
     follower.fetch(&topic, &[(0, 0, RECORDS)]);
     let topic_id = node.node().metadata.image().topic(&topic).unwrap().id;
     let replica = node.node().replicas.get(topic_id, 0).unwrap();
-    let answers = AtomicUsize::new(0);
+    let responses = AtomicUsize::new(0);
     std::thread::scope(|scope| {
         // Some thread owns the log nearly all the time, and each owner advances the log start offset.
         let deleting = scope.spawn(|| {
             for start in (0..=RECORDS).step_by(3) {
                 // On a busy machine the deletions could be over before the first fetch.
                 if start % 60 == 0 {
-                    let before = answers.load(Ordering::Relaxed);
-                    wait_for("an answer with records", || answers.load(Ordering::Relaxed) > before);
+                    let before = responses.load(Ordering::Relaxed);
+                    wait_for("an answer with records", || responses.load(Ordering::Relaxed) > before);
                 }
                 replica.with_partition(|partition, _| {
                     std::thread::sleep(std::time::Duration::from_millis(1));
@@ -607,10 +607,10 @@ fn a_follower_never_receives_a_log_start_beyond_the_records_that_it_gets() {
             let at = replica.view().log.log_start_offset;
             let mut request = fetch_request(&[(&topic, 0, at)]).with_replica_id(BrokerId(2)).with_max_wait_ms(0);
             request.topics[0].partitions[0].partition_max_bytes = 1;
-            let answer = follower.client.call(&request, 12).responses.remove(0).partitions.remove(0);
-            if let Some((last, _)) = values(&answer.records.unwrap_or_default()).last() {
-                answers.fetch_add(1, Ordering::Relaxed);
-                assert!(answer.log_start_offset <= last + 1, "{} for a record at {last}", answer.log_start_offset);
+            let response = follower.client.call(&request, 12).responses.remove(0).partitions.remove(0);
+            if let Some((last, _)) = values(&response.records.unwrap_or_default()).last() {
+                responses.fetch_add(1, Ordering::Relaxed);
+                assert!(response.log_start_offset <= last + 1, "{} for a record at {last}", response.log_start_offset);
             }
         }
     });
@@ -627,9 +627,9 @@ fn a_consumer_is_sent_to_a_near_replica_that_it_can_reach_only() {
         replicated(&mut client, &topic, 1);
         fill(&mut client, &mut follower, &topic, 1);
         let request = fetch_request(&[(&topic, 0, 0)]).with_rack_id(s("near"));
-        let answer = client.call(&request, 12).responses.remove(0).partitions.remove(0);
-        assert_eq!(answer.preferred_read_replica, BrokerId(near), "{listener}");
-        assert_eq!(answer.records.unwrap_or_default().is_empty(), near == 2);
+        let response = client.call(&request, 12).responses.remove(0).partitions.remove(0);
+        assert_eq!(response.preferred_read_replica, BrokerId(near), "{listener}");
+        assert_eq!(response.records.unwrap_or_default().is_empty(), near == 2);
     }
 }
 

@@ -102,7 +102,7 @@ fn collect(dir: &Path, files: &mut BTreeMap<PathBuf, Vec<u8>>) {
 }
 
 /// Returns a corrupt batch. Its checksum is valid half of the time, so that the later checks are reached too.
-fn damaged_batch(rng: &mut Rng, seeds: &[&[u8]]) -> Bytes {
+fn corrupt_batch(rng: &mut Rng, seeds: &[&[u8]]) -> Bytes {
     let mut bytes = seeds[index(rng, seeds.len())].to_vec();
     let other = seeds[index(rng, seeds.len())];
     mutate(rng, &mut bytes, other);
@@ -139,7 +139,7 @@ fn requests() {
 fn batches() {
     let seeds = Seeds::get().batches(false);
     cases("batches", 4_000, |rng| {
-        let bytes = damaged_batch(rng, &seeds);
+        let bytes = corrupt_batch(rng, &seeds);
         let rules = ProduceRules {
             topic: "t",
             partition: 0,
@@ -171,7 +171,7 @@ fn metadata_records() {
     }
     assert!(good.topic("gzip").is_some());
     cases("metadata_records", 4_000, |rng| {
-        let bytes = damaged_batch(rng, &seeds);
+        let bytes = corrupt_batch(rng, &seeds);
         apply(&mut good.clone(), &bytes);
         let _ = checkpoint::decode(&bytes);
     });
@@ -216,7 +216,7 @@ fn logs_and_their_indexes() {
     let seeds = Seeds::get();
     let topics = ["none-0", "gzip-0", "snappy-0", "lz4-0", "zstd-0"];
     let root = tempfile::tempdir().unwrap();
-    let (mut opened, mut refused) = (0, 0);
+    let (mut opened, mut rejected) = (0, 0);
     cases("logs_and_their_indexes", 250, |rng| {
         let dir = root.path().join("t-0");
         let _ = std::fs::remove_dir_all(&dir);
@@ -243,7 +243,7 @@ fn logs_and_their_indexes() {
         let recovery_point = rng.below(50) as i64;
         let clean = rng.below(3) == 0;
         let Ok(mut log) = open(clean, recovery_point) else {
-            refused += 1;
+            rejected += 1;
             return;
         };
         opened += 1;
@@ -272,7 +272,7 @@ fn logs_and_their_indexes() {
             }
         }
     });
-    println!("{opened} opened, {refused} refused");
+    println!("{opened} opened, {rejected} refused");
 }
 
 /// Corruption in raft's own file is rejected or truncated, and never causes a panic.

@@ -116,8 +116,8 @@ fn groups_with_huge_names_do_not_make_the_page_huge_or_hide_the_lag_of_others() 
     let offsets: Vec<(i32, i64)> = (0..20).map(|partition| (partition, 0)).collect();
     for group_id in (0..30).map(|index| format!("{index:a>30000}")).chain(["z".to_owned()]) {
         find_coordinator(&mut client, &group_id);
-        let answers = commit(&mut client, &commit_request(&group_id, "t", "", -1, &offsets), 8);
-        assert!(answers.iter().all(|(_, error)| *error == 0), "{answers:?}");
+        let responses = commit(&mut client, &commit_request(&group_id, "t", "", -1, &offsets), 8);
+        assert!(responses.iter().all(|(_, error)| *error == 0), "{responses:?}");
     }
     let page = get(address, "/metrics");
     assert!(page.contains(r#"kafka_consumergroup_lag{consumergroup="z",partition="19",topic="t"} 0"#));

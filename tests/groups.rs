@@ -601,9 +601,9 @@ fn lookups_of_nonexistent_coordinators_fail_permanently() {
     find_coordinator(&mut client, "g");
     let several = FindCoordinatorRequest::default().with_coordinator_keys(vec![s("a"), s(""), s("b")]);
     let response = client.call(&several, 6);
-    let told: Vec<(&str, i16, i32)> =
+    let returned: Vec<(&str, i16, i32)> =
         response.coordinators.iter().map(|c| (c.key.as_str(), c.error_code, c.node_id.0)).collect();
-    assert_eq!(told, [("a", 0, 1), ("", 0, 1), ("b", 0, 1)]);
+    assert_eq!(returned, [("a", 0, 1), ("", 0, 1), ("b", 0, 1)]);
     for version in 1..=6 {
         let request = FindCoordinatorRequest::default().with_key_type(9);
         let request = if version >= 4 { request.with_coordinator_keys(vec![s("x")]) } else { request.with_key(s("x")) };
@@ -613,9 +613,9 @@ fn lookups_of_nonexistent_coordinators_fail_permanently() {
     }
     let retriable = |code| ottla_base::errors::KafkaError::from_code(code).is_none_or(|e| e.is_retriable());
     let request = FindCoordinatorRequest::default().with_key_type(2).with_coordinator_keys(vec![s("x")]);
-    let told = &client.call(&request, 6).coordinators[0];
-    assert!(told.error_code != 0 && !retriable(told.error_code));
-    assert_eq!(told.node_id.0, -1);
+    let returned = &client.call(&request, 6).coordinators[0];
+    assert!(returned.error_code != 0 && !retriable(returned.error_code));
+    assert_eq!(returned.node_id.0, -1);
     let empty = InitProducerIdRequest::default().with_transactional_id(Some(TransactionalId(s(""))));
     assert_eq!(client.call(&empty, 5).error_code, 42);
 }
@@ -643,8 +643,8 @@ fn without_an_authorizer_there_are_no_acls() {
             .with_pattern_type_filter(1)
             .with_operation(1)
             .with_permission_type(1);
-        let told = client.call(&describe, version);
-        assert_eq!((told.error_code, told.resources.len()), (54, 0));
+        let returned = client.call(&describe, version);
+        assert_eq!((returned.error_code, returned.resources.len()), (54, 0));
         assert_eq!(client.call(&CreateAclsRequest::default(), version).results, []);
         assert_eq!(client.call(&DeleteAclsRequest::default(), version).filter_results, []);
     }

@@ -225,8 +225,11 @@ fn log_directories_are_described_with_their_partitions() {
         assert_eq!(all.error_code, 0);
         assert!(all.results.iter().all(|dir| dir.error_code == 0 && dir.log_dir.starts_with('/') && !dir.is_cordoned));
         assert_eq!(found(&all), [(0, 0, 0), (1, size, 0), (2, 0, 0)], "v{version}");
-        let room = (all.results[0].total_bytes, all.results[0].usable_bytes);
-        assert!(if version < 4 { room == (-1, -1) } else { room.0 >= room.1 && room.1 > 0 }, "v{version}: {room:?}");
+        let space = (all.results[0].total_bytes, all.results[0].usable_bytes);
+        assert!(
+            if version < 4 { space == (-1, -1) } else { space.0 >= space.1 && space.1 > 0 },
+            "v{version}: {space:?}"
+        );
         let asked = describe_log_dirs_request::DescribableLogDirTopic { topic: s(topic), partitions: vec![1, 9] };
         let one = client.call(&DescribeLogDirsRequest { topics: Some(vec![asked]) }, version);
         assert_eq!(found(&one), [(1, size, 0)]);

@@ -21,7 +21,7 @@ pub fn joining(group_id: &str, member: &str, topics: usize) -> ConsumerGroupHear
 /// The disk blocks the join's append until the test releases it. If worker threads blocked on the coordinator shard, no
 /// produce could complete in the meantime.
 #[test]
-fn a_produce_is_answered_while_a_large_operation_has_a_shard_and_many_wait_for_it() {
+fn a_produce_gets_a_response_while_a_large_operation_has_a_shard_and_many_wait_for_it() {
     let world = World::new();
     let (mut producer, mut joiner) = (world.connect(), world.connect());
     create(&mut producer, "t", 1, &[]);

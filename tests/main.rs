@@ -43,7 +43,7 @@ mod observers;
 mod offsets;
 mod produce;
 mod quotas;
-mod refusals;
+mod rejections;
 mod restart;
 mod rust_api;
 mod schema_validation;

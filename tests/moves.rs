@@ -104,8 +104,8 @@ fn write_until(stop: &AtomicBool, broker: &Broker, topic: &str, (id, epoch): (i6
     let mut client = broker.connect();
     let mut sequence = 0;
     while !stop.load(Ordering::Acquire) {
-        let answer = produce(&mut client, topic, sequenced(id, epoch, sequence, 10));
-        assert_eq!((answer.error_code, answer.base_offset), (0, i64::from(sequence)));
+        let response = produce(&mut client, topic, sequenced(id, epoch, sequence, 10));
+        assert_eq!((response.error_code, response.base_offset), (0, i64::from(sequence)));
         sequence += 10;
     }
     i64::from(sequence)

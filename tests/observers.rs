@@ -103,10 +103,10 @@ fn does_not_lead_after(loss: fn(&std::path::Path)) {
     follower.stop();
     leader.stop();
     loss(&data(dirs[0].path(), "t-0/00000000000000000000.log"));
-    let (emptied, whole) = (start(2), start(3));
+    let (emptied, intact) = (start(2), start(3));
     assert_eq!(produce(&mut emptied.connect(), "t", batch(&["c"])).error_code, 6, "NOT_LEADER_OR_FOLLOWER");
-    wait_for("the other to lead", || fetch(&mut whole.connect(), "t", 0).error_code == 0);
-    wait_for("its records", || read(&mut whole.connect(), "t", 0).len() == 2);
+    wait_for("the other to lead", || fetch(&mut intact.connect(), "t", 0).error_code == 0);
+    wait_for("its records", || read(&mut intact.connect(), "t", 0).len() == 2);
 }
 
 #[test]
@@ -149,8 +149,8 @@ fn leadership_moves_when_a_leader_finds_corruption_in_its_log() {
     wait_for("the preferred leader", || partition().leader_id == BrokerId(2));
     // A read detects the corruption, and clients then read from another replica. One error is not enough: broker 2 may
     // not know yet that it leads, and then has read nothing.
-    let is_refused = || fetch(&mut broker.connect(), "t", 0).error_code != 0;
-    wait_for("another leader", || is_refused() && partition().leader_id == BrokerId(1));
+    let is_rejected = || fetch(&mut broker.connect(), "t", 0).error_code != 0;
+    wait_for("another leader", || is_rejected() && partition().leader_id == BrokerId(1));
     wait_for("its records", || fetch(&mut first.connect(), "t", 0).error_code == 0);
     assert_eq!(read(&mut first.connect(), "t", 0).len(), 3);
     assert_eq!(produce(&mut first.connect(), "t", batch(&["d"])).base_offset, 3);
@@ -167,9 +167,9 @@ fn an_auto_created_topic_uses_its_brokers_defaults() {
         let mut client = second.connect();
         let mut made = 0;
         wait_for("the topic", || {
-            let answer = client.call(&request, 12);
-            made = answer.topics[0].partitions.len();
-            answer.topics[0].error_code == 0
+            let response = client.call(&request, 12);
+            made = response.topics[0].partitions.len();
+            response.topics[0].error_code == 0
         });
         assert_eq!(made, partitions);
         second.stop();

@@ -477,7 +477,7 @@ fn a_batch_that_takes_long_to_validate_keeps_its_place() {
 
 /// Requests that were read together are appended together. The last request must not wait for more to arrive.
 #[test]
-fn the_end_of_a_stream_is_answered_in_order() {
+fn the_end_of_a_stream_gets_responses_in_order() {
     let broker = Broker::start();
     let mut client = broker.connect();
     let topic = topic(&mut client, &[]);

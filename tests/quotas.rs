@@ -224,7 +224,7 @@ fn throttle_of(bytes: usize, limit: f64) -> i32 {
 }
 
 #[test]
-fn a_producer_above_its_quota_is_answered_and_then_not_read() {
+fn a_producer_above_its_quota_gets_a_response_and_is_then_not_read() {
     let broker = Broker::start();
     let mut client = broker.connect();
     let topic = unique("quota");
@@ -257,7 +257,7 @@ fn a_producer_above_its_quota_is_answered_and_then_not_read() {
 }
 
 #[test]
-fn a_fetch_above_its_quota_is_answered_empty() {
+fn a_fetch_above_its_quota_gets_an_empty_response() {
     let broker = Broker::start();
     let mut client = broker.connect();
     let topic = unique("quota");
@@ -351,7 +351,7 @@ fn requests_that_take_more_than_their_share_of_time_are_throttled() {
 }
 
 #[test]
-fn a_fetch_that_takes_more_than_its_share_of_time_is_answered_empty() {
+fn a_fetch_that_takes_more_than_its_share_of_time_gets_an_empty_response() {
     let broker = Broker::with(&["quota.window.num=2"]);
     let mut client = broker.connect();
     let topic = unique("quota");

@@ -73,13 +73,13 @@ impl Validating {
     }
 
     fn register(&self, subject: &str, schema: &Value) -> Registered {
-        let answer = self.call(&format!("POST /subjects/{subject}/versions"), schema);
-        let guid = Uuid::try_parse(answer["guid"].as_str().unwrap()).unwrap();
-        Registered { id: framed(answer["id"].as_i64().unwrap() as i32), guid: [&[1][..], guid.as_bytes()].concat() }
+        let response = self.call(&format!("POST /subjects/{subject}/versions"), schema);
+        let guid = Uuid::try_parse(response["guid"].as_str().unwrap()).unwrap();
+        Registered { id: framed(response["id"].as_i64().unwrap() as i32), guid: [&[1][..], guid.as_bytes()].concat() }
     }
 
     /// The indexes and the texts of the rejected records.
-    fn refusals(&mut self, topic: &str, records: &Bytes) -> Vec<(i32, String)> {
+    fn rejections(&mut self, topic: &str, records: &Bytes) -> Vec<(i32, String)> {
         let response = produce(&mut self.client, topic, records.clone());
         assert_eq!(response.error_code, if response.record_errors.is_empty() { 0 } else { INVALID_RECORD });
         let errors = response.record_errors.into_iter();
@@ -87,8 +87,8 @@ impl Validating {
     }
 
     /// Why a record with this value is rejected.
-    fn refusal(&mut self, topic: &str, value: &[u8]) -> Option<String> {
-        self.refusals(topic, &of_values(&[value])).pop().map(|(_, text)| text)
+    fn rejection(&mut self, topic: &str, value: &[u8]) -> Option<String> {
+        self.rejections(topic, &of_values(&[value])).pop().map(|(_, text)| text)
     }
 
     fn count(&self, series: &str) -> f64 {
@@ -101,9 +101,9 @@ impl Validating {
 /// The body of a response with the status 200.
 fn http(address: SocketAddr, line: &str, body: &str) -> String {
     let head = "Host: localhost\r\nConnection: close\r\nContent-Type: application/json";
-    let answer = send(address, &format!("{line} HTTP/1.1\r\n{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()));
-    assert!(answer.starts_with("HTTP/1.1 200"), "{line}: {answer}");
-    answer.split_once("\r\n\r\n").unwrap().1.to_owned()
+    let response = send(address, &format!("{line} HTTP/1.1\r\n{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()));
+    assert!(response.starts_with("HTTP/1.1 200"), "{line}: {response}");
+    response.split_once("\r\n\r\n").unwrap().1.to_owned()
 }
 
 fn avro(name: &str) -> Value {
@@ -118,22 +118,22 @@ fn of_values(values: &[&[u8]]) -> Bytes {
     build(|batch| values.iter().for_each(|value| _ = batch.append_kv(now_ms(), None, Some(value))))
 }
 
-fn indexes(refusals: &[(i32, String)]) -> Vec<i32> {
-    refusals.iter().map(|(index, _)| *index).collect()
+fn indexes(rejections: &[(i32, String)]) -> Vec<i32> {
+    rejections.iter().map(|(index, _)| *index).collect()
 }
 
 #[test]
 fn only_schemas_of_the_topics_subjects_pass_and_a_rejected_batch_leaves_nothing() {
     let mut node = Validating::start();
     create(&mut node.client, "t", 1, &[KEYS, VALUES]);
-    let refusal = node.refusal("t", &framed(1)).unwrap();
-    assert!(refusal.contains("_schemas does not exist") && refusal.contains("--schema-registry"), "{refusal}");
+    let rejection = node.rejection("t", &framed(1)).unwrap();
+    assert!(rejection.contains("_schemas does not exist") && rejection.contains("--schema-registry"), "{rejection}");
 
     let key = node.register("t-key", &avro("Key"));
-    assert!(node.refusal("t", &framed(2)).is_some());
+    assert!(node.rejection("t", &framed(2)).is_some());
     let value = node.register("t-value", &avro("Order"));
     assert_eq!(value.id, framed(2));
-    assert_eq!(node.refusal("t", &value.id), None, "the refusal from before the registration is not remembered");
+    assert_eq!(node.rejection("t", &value.id), None, "the refusal from before the registration is not remembered");
 
     let good_header = [("__value_schema_id", Some(&key.guid[..])), ("__value_schema_id", Some(&value.guid[..]))];
     let bad_header = [("__value_schema_id", Some(&key.guid[..]))];
@@ -161,18 +161,18 @@ fn only_schemas_of_the_topics_subjects_pass_and_a_rejected_batch_leaves_nothing(
             })
         };
         let end = end_offset(&mut node.client, "t");
-        let refusals = node.refusals("t", &batch(&[&good[..], &bad].concat()));
-        assert_eq!(indexes(&refusals), [3, 4, 5, 6, 7, 8]);
-        assert!(refusals[0].1.starts_with("The value has no schema id"), "{refusals:?}");
-        assert_eq!(refusals[1].1, "The value has the schema id 1, which is not registered under the subject t-value");
+        let rejections = node.rejections("t", &batch(&[&good[..], &bad].concat()));
+        assert_eq!(indexes(&rejections), [3, 4, 5, 6, 7, 8]);
+        assert!(rejections[0].1.starts_with("The value has no schema id"), "{rejections:?}");
+        assert_eq!(rejections[1].1, "The value has the schema id 1, which is not registered under the subject t-value");
         assert_eq!(end_offset(&mut node.client, "t"), end);
-        assert_eq!(node.refusals("t", &batch(&good)), []);
+        assert_eq!(node.rejections("t", &batch(&good)), []);
         assert_eq!(end_offset(&mut node.client, "t"), end + 3);
     }
     assert_eq!(node.count("ottla_schema_validation_refused_batches_total{topic=\"t\"}"), 4.0);
 
     assert_eq!(alter(&mut node.client, "t", &[(VALUES.0, 1, None)]).0, 0);
-    assert_eq!(node.refusal("t", b"plain text"), None);
+    assert_eq!(node.rejection("t", b"plain text"), None);
 }
 
 #[test]
@@ -184,11 +184,11 @@ fn large_batches_and_those_with_many_ids_are_bounded() {
         batch.compression(Compression::Snappy);
         batch.append_kv(now_ms(), None, Some(&large)).append_kv(now_ms(), None, Some(b"plain text"));
     });
-    assert_eq!(indexes(&node.refusals("t", &batch)), [1]);
+    assert_eq!(indexes(&node.rejections("t", &batch)), [1]);
 
     let ids: Vec<Vec<u8>> = (100..1101).map(framed).collect();
     let ids: Vec<&[u8]> = ids.iter().map(Vec::as_slice).collect();
-    let named = node.refusals("t", &of_values(&ids[..1000])).len();
+    let named = node.rejections("t", &of_values(&ids[..1000])).len();
     assert!((1..=8).contains(&named), "{named}");
     let response = produce(&mut node.client, "t", of_values(&ids));
     assert_eq!(response.error_code, INVALID_RECORD);
@@ -208,18 +208,18 @@ fn the_strategy_or_an_alias_names_the_subject() {
         ("Invoice", json!({ "schemaType": "JSON", "schema": r#"{"title":"Invoice"}"# })),
     ] {
         let registered = node.register(name, &schema);
-        assert_eq!(node.refusal("by-record", &registered.id), None, "{name}");
-        assert!(node.refusal("both", &registered.id).unwrap().contains(&format!("both-{name}")));
+        assert_eq!(node.rejection("by-record", &registered.id), None, "{name}");
+        assert!(node.rejection("both", &registered.id).unwrap().contains(&format!("both-{name}")));
         node.register(&format!("both-{name}"), &schema);
-        assert_eq!(node.refusal("both", &registered.guid), None, "{name}");
+        assert_eq!(node.rejection("both", &registered.guid), None, "{name}");
     }
     let misnamed = node.register("by-record-value", &avro("Other"));
-    assert!(node.refusal("by-record", &misnamed.id).unwrap().ends_with("under the subject shop.Other"));
-    assert!(node.refusal("by-record", &framed(99)).unwrap().ends_with("which is not registered"));
+    assert!(node.rejection("by-record", &misnamed.id).unwrap().ends_with("under the subject shop.Other"));
+    assert!(node.rejection("by-record", &framed(99)).unwrap().ends_with("which is not registered"));
 
-    assert!(node.refusal("aliased", &misnamed.id).is_some());
+    assert!(node.rejection("aliased", &misnamed.id).is_some());
     node.call("PUT /config/aliased-value", &json!({ "alias": "by-record-value" }));
-    assert_eq!(node.refusal("aliased", &misnamed.id), None);
+    assert_eq!(node.rejection("aliased", &misnamed.id), None);
 }
 
 #[test]
@@ -230,21 +230,21 @@ fn an_id_counts_only_in_the_topics_context() {
     create(&mut node.client, "by-record", 1, &[VALUES, context, (STRATEGY, RECORD_NAME)]);
     create(&mut node.client, "plain", 1, &[VALUES]);
     let of_default = node.register("t-value", &avro("Other"));
-    assert!(node.refusal("t", &of_default.id).unwrap().ends_with("under the subject :.sales:t-value"));
+    assert!(node.rejection("t", &of_default.id).unwrap().ends_with("under the subject :.sales:t-value"));
     let of_sales = node.register(":.sales:t-value", &avro("Order"));
     assert_eq!(of_sales.id, of_default.id);
-    assert_eq!((node.refusal("t", &of_sales.id), node.refusal("t", &of_sales.guid)), (None, None));
-    assert!(node.refusal("t", &of_default.guid).is_some());
+    assert_eq!((node.rejection("t", &of_sales.id), node.rejection("t", &of_sales.guid)), (None, None));
+    assert!(node.rejection("t", &of_default.guid).is_some());
 
     node.register("shop.Other", &avro("Other"));
-    assert!(node.refusal("by-record", &of_sales.id).unwrap().ends_with("under the subject :.sales:shop.Order"));
+    assert!(node.rejection("by-record", &of_sales.id).unwrap().ends_with("under the subject :.sales:shop.Order"));
     node.register(":.sales:shop.Order", &avro("Order"));
-    assert_eq!(node.refusal("by-record", &of_sales.id), None);
+    assert_eq!(node.rejection("by-record", &of_sales.id), None);
 
     node.register(":.sales:plain-value", &avro("Order"));
-    assert!(node.refusal("plain", &of_sales.id).is_some());
+    assert!(node.rejection("plain", &of_sales.id).is_some());
     node.call("PUT /config/plain-value", &json!({ "alias": ":.sales:plain-value" }));
-    assert_eq!(node.refusal("plain", &of_sales.id), None);
+    assert_eq!(node.rejection("plain", &of_sales.id), None);
 }
 
 #[test]
@@ -252,23 +252,23 @@ fn a_deleted_schema_is_rejected_soon_and_a_reset_one_at_once() {
     let mut node = Validating::start();
     create(&mut node.client, "t", 1, &[VALUES]);
     let first = node.register("t-value", &avro("Order"));
-    assert_eq!(node.refusal("t", &first.id), None);
+    assert_eq!(node.rejection("t", &first.id), None);
     delete(&mut node.client, "_schemas");
     assert_eq!(node.register("other-value", &avro("Other")).id, first.id);
-    assert!(node.refusal("t", &first.id).is_some());
+    assert!(node.rejection("t", &first.id).is_some());
 
     let second = node.register("t-value", &avro("Order"));
-    assert_eq!(node.refusal("t", &second.id), None);
+    assert_eq!(node.rejection("t", &second.id), None);
     node.call("DELETE /subjects/t-value", &json!({}));
     wait_for("the refusal", || {
         // The cache is refreshed only every few seconds. The sleep limits how many records are written until then.
         std::thread::sleep(Duration::from_millis(100));
-        node.refusal("t", &second.id).is_some()
+        node.rejection("t", &second.id).is_some()
     });
 }
 
 #[test]
-fn a_producer_retries_in_order_while_the_registry_does_not_answer() {
+fn a_producer_retries_in_order_while_the_registry_does_not_respond() {
     let mut node = Validating::with(keep_default_waits);
     let _silent = Follower::join(&node.broker);
     replicated_on(&mut node.client, "_schemas", 1, [2, 1]);

@@ -67,7 +67,7 @@ fn done(user: &str) -> (String, i16, String) {
     (user.to_owned(), 0, String::new())
 }
 
-fn told(user: &str, code: i16, text: &str) -> (String, i16, String) {
+fn outcome(user: &str, code: i16, text: &str) -> (String, i16, String) {
     (user.to_owned(), code, text.to_owned())
 }
 
@@ -93,9 +93,9 @@ fn credentials_are_set_changed_and_removed() {
     assert_eq!(describe(&mut client, &[ann]), [(ann.clone(), 91, vec![])]);
     // Kafka's controller advertises DescribeUserScramCredentials, but fails it with UNKNOWN_SERVER_ERROR.
     let users = vec![UserName::default().with_name(s(ann))];
-    let refused = controller.call(&DescribeUserScramCredentialsRequest::default().with_users(Some(users)), 0);
-    let results: Vec<_> = refused.results.iter().map(|r| (r.user.as_str(), r.error_code)).collect();
-    assert_eq!((refused.error_code, results), (-1, vec![("", -1)]));
+    let rejected = controller.call(&DescribeUserScramCredentialsRequest::default().with_users(Some(users)), 0);
+    let results: Vec<_> = rejected.results.iter().map(|r| (r.user.as_str(), r.error_code)).collect();
+    assert_eq!((rejected.error_code, results), (-1, vec![("", -1)]));
 }
 
 #[test]
@@ -115,24 +115,24 @@ fn an_error_for_one_user_does_not_affect_another() {
     ];
     let twice = "A user credential cannot be altered twice in the same request";
     let expected = [
-        told("", 93, "Username must not be empty"),
-        told("few", 93, "Too few iterations"),
+        outcome("", 93, "Username must not be empty"),
+        outcome("few", 93, "Too few iterations"),
         done(good),
-        told("many", 93, "Too many iterations"),
-        told("none", -1, ""),
-        told("odd", 33, "Unknown SCRAM mechanism"),
-        told("twice", 92, twice),
+        outcome("many", 93, "Too many iterations"),
+        outcome("none", -1, ""),
+        outcome("odd", 33, "Unknown SCRAM mechanism"),
+        outcome("twice", 92, twice),
     ];
     assert_eq!(alter(&mut client, vec![], wrong), expected);
     assert_eq!(describe(&mut client, &[good, "twice"]), [of(good, &[(SHA_256, 4096)]), ("twice".into(), 91, vec![])]);
     let missing = "Attempt to delete a user credential that does not exist";
-    assert_eq!(alter(&mut client, vec![deletion(good, SHA_512)], vec![]), [told(good, 91, missing)]);
+    assert_eq!(alter(&mut client, vec![deletion(good, SHA_512)], vec![]), [outcome(good, 91, missing)]);
     let both = alter(&mut client, vec![deletion(good, SHA_256)], vec![upsertion(good, SHA_256, 5000)]);
-    assert_eq!(both, [told(good, 92, twice)]);
+    assert_eq!(both, [outcome(good, 92, twice)]);
     assert_eq!(describe(&mut client, &[good]), [of(good, &[(SHA_256, 4096)])]);
     // Only the first error for each user is returned.
     let faults = alter(&mut client, vec![deletion(good, SHA_512)], vec![upsertion(good, SHA_256, 5000)]);
-    assert_eq!(faults, [told(good, 91, missing)]);
+    assert_eq!(faults, [outcome(good, 91, missing)]);
     assert_eq!(alter(&mut client, vec![], vec![]), []);
     assert_eq!(alter(&mut client, vec![deletion(good, SHA_256)], vec![]), [done(good)]);
 }
@@ -173,14 +173,14 @@ fn authenticating_on_a_listener_without_sasl_returns_an_error() {
     let broker = Broker::start();
     let mut client = broker.connect();
     for version in 0..=1 {
-        let told = client.call(&SaslHandshakeRequest::default().with_mechanism(s("PLAIN")), version);
-        assert_eq!((told.error_code, told.mechanisms.len()), (34, 0));
+        let returned = client.call(&SaslHandshakeRequest::default().with_mechanism(s("PLAIN")), version);
+        assert_eq!((returned.error_code, returned.mechanisms.len()), (34, 0));
     }
     for version in 0..=2 {
-        let told = client.call(&SaslAuthenticateRequest::default(), version);
-        assert_eq!(told.error_code, 34);
+        let returned = client.call(&SaslAuthenticateRequest::default(), version);
+        assert_eq!(returned.error_code, 34);
         assert_eq!(
-            told.error_message.unwrap().as_str(),
+            returned.error_message.unwrap().as_str(),
             "SaslAuthenticate request received after successful authentication"
         );
     }

@@ -43,9 +43,9 @@ impl Member {
         find_coordinator(&mut member.client, "g");
         wait_for("an assignment", || {
             let request = member.heartbeat(epoch).with_subscribed_topic_names(Some(vec![name("t")]));
-            let told = member.client.call(&request, 1);
-            epoch = told.member_epoch;
-            let topic = told.assignment.and_then(|mut assignment| assignment.topic_partitions.pop());
+            let returned = member.client.call(&request, 1);
+            epoch = returned.member_epoch;
+            let topic = returned.assignment.and_then(|mut assignment| assignment.topic_partitions.pop());
             topic.inspect(|topic| member.topic_id = topic.topic_id).is_some()
         });
         member
@@ -79,9 +79,9 @@ impl Member {
             ..ShareFetchRequest::default()
         };
         self.session_epoch += 1;
-        let told = self.client.call(&request, 2);
-        assert_eq!(told.error_code, 0);
-        let Some(partition) = told.responses.first().map(|topic| &topic.partitions[0]) else { return Ok(None) };
+        let returned = self.client.call(&request, 2);
+        assert_eq!(returned.error_code, 0);
+        let Some(partition) = returned.responses.first().map(|topic| &topic.partitions[0]) else { return Ok(None) };
         let ends = partition.acquired_records.first().zip(partition.acquired_records.last());
         match partition.error_code {
             0 => Ok(ends.map(|(first, last)| (first.first_offset, last.last_offset))),
@@ -108,9 +108,9 @@ impl Member {
             topics: vec![AcknowledgeTopic { topic_id: self.topic_id, partitions }],
         };
         self.session_epoch += 1;
-        let told = self.client.call(&request, 2);
-        assert_eq!(told.error_code, 0);
-        told.responses.first().map(|topic| topic.partitions[0].error_code)
+        let returned = self.client.call(&request, 2);
+        assert_eq!(returned.error_code, 0);
+        returned.responses.first().map(|topic| topic.partitions[0].error_code)
     }
 
     fn close_session(&mut self) {
@@ -142,8 +142,8 @@ fn configure(client: &mut Client, of_group: &[(&str, &str)]) {
     let config = |(key, value): &(&str, &str)| AlterableConfig::default().with_name(s(key)).with_value(Some(s(value)));
     let resource = AlterConfigsResource::default().with_resource_type(32).with_resource_name(s("g"));
     let resources = vec![resource.with_configs(of_group.iter().map(config).collect())];
-    let told = client.call(&IncrementalAlterConfigsRequest::default().with_resources(resources), 1);
-    assert_eq!(told.responses[0].error_code, 0);
+    let returned = client.call(&IncrementalAlterConfigsRequest::default().with_resources(resources), 1);
+    assert_eq!(returned.responses[0].error_code, 0);
 }
 
 fn reset(client: &mut Client, offset: i64) {
@@ -151,20 +151,20 @@ fn reset(client: &mut Client, offset: i64) {
     let topic =
         AlterShareGroupOffsetsRequestTopic::default().with_topic_name(name("t")).with_partitions(vec![partition]);
     let request = AlterShareGroupOffsetsRequest::default().with_group_id(group("g")).with_topics(vec![topic]);
-    let told = client.call(&request, 0);
-    assert_eq!((told.error_code, told.responses[0].partitions[0].error_code), (0, 0));
+    let returned = client.call(&request, 0);
+    assert_eq!((returned.error_code, returned.responses[0].partitions[0].error_code), (0, 0));
 }
 
 fn delete_group(client: &mut Client) {
-    let told = client.call(&DeleteGroupsRequest::default().with_groups_names(vec![group("g")]), 2);
-    assert_eq!(told.results[0].error_code, 0);
+    let returned = client.call(&DeleteGroupsRequest::default().with_groups_names(vec![group("g")]), 2);
+    assert_eq!(returned.results[0].error_code, 0);
     configure(client, &[EARLIEST]);
 }
 
 fn start_offset_and_lag(client: &mut Client) -> (i64, i64) {
     let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: s("g"), topics: None }];
-    let told = client.call(&DescribeShareGroupOffsetsRequest { groups }, 1);
-    let partition = &told.groups[0].topics[0].partitions[0];
+    let returned = client.call(&DescribeShareGroupOffsetsRequest { groups }, 1);
+    let partition = &returned.groups[0].topics[0].partitions[0];
     (partition.start_offset, partition.lag)
 }
 
@@ -276,8 +276,8 @@ fn the_lag_of_a_share_group_leaves_out_deleted_records() {
     write(&mut client, 50);
     let partitions = vec![DeleteRecordsPartition::default().with_offset(60)];
     let topics = vec![DeleteRecordsTopic::default().with_name(name("t")).with_partitions(partitions)];
-    let told = client.call(&DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(60_000), 2);
-    assert_eq!(told.topics[0].partitions[0].error_code, 0);
+    let returned = client.call(&DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(60_000), 2);
+    assert_eq!(returned.topics[0].partitions[0].error_code, 0);
     wait_for("a lag of 0", || member.fetch(0) == Ok(None) && start_offset_and_lag(&mut client) == (60, 0));
 }
 

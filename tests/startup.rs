@@ -20,11 +20,11 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 /// Why a node with these settings does not start.
-fn refused(dir: &Path, settings: &[&str]) -> String {
-    refused_with(Broker::options(dir, settings))
+fn rejected(dir: &Path, settings: &[&str]) -> String {
+    rejected_with(Broker::options(dir, settings))
 }
 
-fn refused_with(options: Options) -> String {
+fn rejected_with(options: Options) -> String {
     match start(options) {
         Ok(node) => {
             node.stop().unwrap();
@@ -48,28 +48,28 @@ fn assert_says(text: &str, parts: &[&str]) {
 #[test]
 fn a_bad_value_is_reported_with_its_name_and_source() {
     let dir = tempfile::tempdir().unwrap();
-    let text = refused(dir.path(), &["num.partitions=many"]);
+    let text = rejected(dir.path(), &["num.partitions=many"]);
     assert_says(&text, &["num.partitions", "many", "--override"]);
-    let text = refused(dir.path(), &["num.partitions=0"]);
+    let text = rejected(dir.path(), &["num.partitions=0"]);
     assert_says(&text, &["num.partitions", "0", "at least 1", "--override"]);
 
     let mut options = Broker::options(dir.path(), &[]);
     options.environment = vec![("KAFKA_NUM_PARTITIONS".into(), "many".into())];
-    assert_says(&refused_with(options), &["num.partitions", "many", "KAFKA_NUM_PARTITIONS"]);
+    assert_says(&rejected_with(options), &["num.partitions", "many", "KAFKA_NUM_PARTITIONS"]);
 
     let options = Broker::options(dir.path(), &[]);
     let file = options.properties.clone().unwrap();
     let text = std::fs::read_to_string(&file).unwrap();
     std::fs::write(&file, format!("{text}\nnum.partitions=many\n")).unwrap();
     let line = format!("line {}", text.lines().count() + 2);
-    assert_says(&refused_with(options), &["num.partitions", "many", "server.properties", &line]);
+    assert_says(&rejected_with(options), &["num.partitions", "many", "server.properties", &line]);
 
     let mut options = Broker::options(dir.path(), &[]);
     options.overrides.push("no equals sign".into());
-    assert_says(&refused_with(options), &["no equals sign"]);
+    assert_says(&rejected_with(options), &["no equals sign"]);
 
     let options = Options { properties: Some(dir.path().join("absent.properties")), ..Options::default() };
-    assert_says(&refused_with(options), &["absent.properties"]);
+    assert_says(&rejected_with(options), &["absent.properties"]);
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn a_directory_that_is_in_use_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::on(dir.path(), &[]);
     let data = dir.path().join("data");
-    let text = refused(dir.path(), &[]);
+    let text = rejected(dir.path(), &[]);
     assert_says(&text, &[&data.display().to_string()]);
     // The first node is unaffected.
     broker.connect().call(&ApiVersionsRequest::default(), 0);
@@ -118,18 +118,18 @@ fn a_directory_that_is_in_use_is_rejected() {
 fn a_directory_of_another_node_or_cluster_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     Broker::on(dir.path(), &[]).stop();
-    let text = refused(dir.path(), &["node.id=2"]);
+    let text = rejected(dir.path(), &["node.id=2"]);
     assert_says(&text, &["Stored node id 1 doesn't match previous node id 2 in", "meta.properties"]);
 
     // A second directory from another cluster.
     let other = tempfile::tempdir().unwrap();
     Broker::on(other.path(), &[]).stop();
     let both = format!("log.dirs={},{}", dir.path().join("data").display(), other.path().join("data").display());
-    let text = refused(dir.path(), &[&both]);
+    let text = rejected(dir.path(), &[&both]);
     assert_says(&text, &["cluster.id"]);
     let mut options = Broker::options(dir.path(), &[]);
     options.environment = vec![("CLUSTER_ID".into(), "of-another-cluster".into())];
-    assert_says(&refused_with(options), &["Invalid cluster.id in: ", "Expected of-another-cluster, but read "]);
+    assert_says(&rejected_with(options), &["Invalid cluster.id in: ", "Expected of-another-cluster, but read "]);
     // Nothing is broken by these attempts; a directory that is named twice counts once.
     let one = dir.path().join("data").display().to_string();
     Broker::on(dir.path(), &[&format!("log.dirs={one},{one}")]).stop();
@@ -141,31 +141,31 @@ fn a_directory_that_cannot_be_made_or_is_no_log_directory_is_rejected() {
     let file = dir.path().join("file");
     std::fs::write(&file, "").unwrap();
     let below = file.join("data").display().to_string();
-    assert_says(&refused(dir.path(), &[&format!("log.dirs={below}")]), &[&below]);
-    let empty = refused(dir.path(), &["log.dirs="]);
+    assert_says(&rejected(dir.path(), &[&format!("log.dirs={below}")]), &[&below]);
+    let empty = rejected(dir.path(), &["log.dirs="]);
     assert!(!empty.is_empty());
 
     let strange = tempfile::tempdir().unwrap();
     Broker::on(strange.path(), &[]).stop();
     std::fs::create_dir(strange.path().join("data/holiday photos")).unwrap();
-    assert_says(&refused(strange.path(), &[]), &["holiday photos"]);
+    assert_says(&rejected(strange.path(), &[]), &["holiday photos"]);
 }
 
 #[test]
 fn a_node_whose_cluster_has_other_controllers_has_to_be_formatted_first() {
     let dir = tempfile::tempdir().unwrap();
-    let without_id = |settings| refused_with(Options { environment: vec![], ..Broker::options(dir.path(), settings) });
+    let without_id = |settings| rejected_with(Options { environment: vec![], ..Broker::options(dir.path(), settings) });
     let only = ["process.roles=broker", "listeners=PLAINTEXT://127.0.0.1:0"];
     assert_says(&without_id(&only), &["meta.properties", "ottla format", "CLUSTER_ID"]);
-    refused(dir.path(), &["process.roles=king"]);
+    rejected(dir.path(), &["process.roles=king"]);
     let voters = ["controller.quorum.bootstrap.servers=", "controller.quorum.voters=1@127.0.0.1:1,2@127.0.0.1:2"];
     assert_says(&without_id(&voters), &["meta.properties", "ottla format"]);
     // A node with an empty volume must not bootstrap a second quorum.
     let dynamic = ["controller.quorum.bootstrap.servers=kafka-0.example:9093"];
-    assert_says(&refused(dir.path(), &dynamic), &["meta.properties", "ottla format"]);
-    assert!(!refused(dir.path(), &dynamic).contains("CLUSTER_ID"), "it does not say who votes");
+    assert_says(&rejected(dir.path(), &dynamic), &["meta.properties", "ottla format"]);
+    assert!(!rejected(dir.path(), &dynamic).contains("CLUSTER_ID"), "it does not say who votes");
     let joins = ["controller.quorum.auto.join.enable=true"];
-    assert_says(&refused(dir.path(), &joins), &["meta.properties", "ottla format"]);
+    assert_says(&rejected(dir.path(), &joins), &["meta.properties", "ottla format"]);
 }
 
 #[test]
@@ -205,11 +205,11 @@ fn a_port_that_is_taken_is_rejected() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port();
     let listeners = format!("listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:0");
-    let text = refused(dir.path(), &[&listeners]);
+    let text = rejected(dir.path(), &[&listeners]);
     assert_says(&text, &[&format!("127.0.0.1:{port}: Address already in use."), "--port", "PLAINTEXT in `listeners`"]);
     let listeners = format!("listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{port}");
     let quorum = format!("controller.quorum.bootstrap.servers=127.0.0.1:{port}");
-    let text = refused(tempfile::tempdir().unwrap().path(), &[&listeners, &quorum]);
+    let text = rejected(tempfile::tempdir().unwrap().path(), &[&listeners, &quorum]);
     assert!(text.contains("choose another for CONTROLLER in `listeners`"), "{text}");
     let port = reserved_address().port();
     let mut options = Broker::options(dir.path(), &[]);
@@ -275,7 +275,7 @@ fn the_ready_file_is_there_while_the_node_serves() {
     // A node that fails to start writes no ready file.
     let mut options = Broker::options(dir.path(), &["node.id=9"]);
     options.ready_file = Some(ready.clone());
-    refused_with(options);
+    rejected_with(options);
     assert!(!ready.exists());
 }
 
@@ -345,7 +345,7 @@ fn connections_are_limited_by_address_and_reaped_when_idle() {
 #[test]
 fn startup_is_aborted_at_its_timeout() {
     let dir = tempfile::tempdir().unwrap();
-    let text = refused(dir.path(), &["server.max.startup.time.ms=0"]);
+    let text = rejected(dir.path(), &["server.max.startup.time.ms=0"]);
     assert_says(&text, &["server.max.startup.time.ms=0"]);
     Broker::on(dir.path(), &["server.max.startup.time.ms=30000"]).stop();
 }

@@ -97,11 +97,11 @@ impl Place {
         self.run(|client| assert_eq!(read(client, "t", 0), [(0, "kept".to_owned())]));
     }
 
-    fn assert_refused(&self, sentence: &str) {
+    fn assert_rejected(&self, sentence: &str) {
         let before = files(self.dir.path());
-        let refusal = self.start_with(&[]).unwrap_err();
-        assert!(refusal.contains(sentence), "{refusal}");
-        assert!(files(self.dir.path()) == before, "files were changed before: {refusal}");
+        let rejection = self.start_with(&[]).unwrap_err();
+        assert!(rejection.contains(sentence), "{rejection}");
+        assert!(files(self.dir.path()) == before, "files were changed before: {rejection}");
     }
 
     /// Makes the volume look like Kafka's by removing `quorum-state`, which identifies Ottla as the writer. Strimzi's
@@ -130,8 +130,8 @@ fn get_secured(address: SocketAddr, keys: BTreeMap<String, String>) -> io::Resul
     let session = rustls::ClientConnection::new(config, tls::server_name("localhost").unwrap()).unwrap();
     let mut stream = rustls::StreamOwned::new(session, TcpStream::connect(address)?);
     stream.write_all(format!("GET {STATE} HTTP/1.1\r\nHost: c-p-0.c-kafka-brokers\r\n\r\n").as_bytes())?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).map(|_| answer)
+    let mut response = String::new();
+    stream.read_to_string(&mut response).map(|_| response)
 }
 
 #[test]
@@ -152,8 +152,8 @@ fn the_broker_state_is_reported_only_to_clients_of_the_clusters_authority() {
         let _silent: Vec<TcpStream> = (0..100).map(|_| TcpStream::connect(place.agent).unwrap()).collect();
         let ask =
             |identity: &[(String, String)]| get_secured(place.agent, trust.iter().chain(identity).cloned().collect());
-        let answer = ask(&own).unwrap();
-        assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with(r#"{"brokerState":3}"#), "{answer}");
+        let response = ask(&own).unwrap();
+        assert!(response.starts_with("HTTP/1.1 200") && response.ends_with(r#"{"brokerState":3}"#), "{response}");
         assert!(ask(&[]).is_err());
         assert!(ask(&identity()).is_err());
         assert!(!get(place.agent, STATE).contains("brokerState"));
@@ -247,13 +247,13 @@ fn java_plugins_and_wrong_files_fail_startup_before_it_formats() {
         ("authorizer.class.name=com.example.Authorizer", "the type simple"),
     ] {
         place.configure(&[0], line);
-        place.assert_refused(sentence);
+        place.assert_rejected(sentence);
     }
     place.configure(&[0], "");
     place.give("metadata.version", "9.9");
-    place.assert_refused("9.9");
+    place.assert_rejected("9.9");
     place.give("cluster.id", "\n");
-    place.assert_refused("cluster.id is empty");
+    place.assert_rejected("cluster.id is empty");
 }
 
 #[test]
@@ -265,9 +265,9 @@ fn volumes_come_and_go_and_one_with_the_only_copy_must_stay() {
     place.assert_filled();
     assert_eq!(moves::named(&place.volume(0), METADATA, ""), [""; 0]);
     place.configure(&[0], "");
-    place.assert_refused("the metadata log was on a volume that was removed");
+    place.assert_rejected("the metadata log was on a volume that was removed");
     place.configure(&[1], "");
-    place.assert_refused("no other broker is in sync with t-0");
+    place.assert_rejected("no other broker is in sync with t-0");
     place.configure(&[1, 0], "");
     let node = place.start_with(&[]).unwrap();
     let client = &mut Client::connect(node.address().unwrap());
@@ -284,7 +284,7 @@ fn volumes_come_and_go_and_one_with_the_only_copy_must_stay() {
     place.configure(&[1], "");
     place.assert_filled();
     place.give("cluster.id", "b3R0bGEtY29tcGF0LXRlcw");
-    place.assert_refused("Invalid cluster.id");
+    place.assert_rejected("Invalid cluster.id");
 }
 
 #[test]
@@ -306,7 +306,7 @@ fn the_only_controller_does_not_start_over_beside_its_partitions() {
     place.configure(&[1, 0], "");
     place.assert_filled();
     std::fs::remove_dir_all(place.volume(1)).unwrap();
-    place.assert_refused("would begin without topics");
+    place.assert_rejected("would begin without topics");
 }
 
 #[test]
@@ -318,7 +318,7 @@ fn a_controller_does_not_choose_between_two_metadata_logs() {
     place.run(|_| ());
     for volumes in [[1, 0], [0, 1]] {
         place.configure(&volumes, "");
-        place.assert_refused("have a metadata log");
+        place.assert_rejected("have a metadata log");
     }
     place.configure(&[0], "");
     place.assert_filled();
@@ -339,7 +339,7 @@ fn the_metadata_log_of_a_dynamic_quorum_stays_where_it_is() {
     place.fill();
     place.run(|client| wait_for("kraft.version 1", || features::update(client, &[("kraft.version", 1, 1)]).0 == 0));
     place.configure(&[1, 0], "");
-    place.assert_refused("with kraft.version 1");
+    place.assert_rejected("with kraft.version 1");
     place.configure(&[0, 1], "");
     place.assert_filled();
 }
@@ -385,11 +385,11 @@ fn the_volumes_of_a_kafka_before_4_3_are_rejected() {
     node.stop().unwrap();
     place.pass_for_kafkas();
     place.configure(&[0], "");
-    place.assert_refused("node 0 last ran a Kafka before 4.3");
+    place.assert_rejected("node 0 last ran a Kafka before 4.3");
 }
 
 /// Responds to one ApiVersions request like an Apache Kafka controller, which advertises the Vote API.
-fn answer_as_kafka(listener: &TcpListener) {
+fn respond_as_kafka(listener: &TcpListener) {
     let mut peer = Client::on(listener.accept().unwrap().0);
     let request = peer.receive_frame().unwrap();
     let mut body = BytesMut::from(&request[4..8]);
@@ -413,9 +413,9 @@ fn a_controller_does_not_start_beside_one_of_kafka_neither_on_its_volume_nor_on_
         std::thread::spawn(move || {
             // The first connection fails, as under a network policy that does not know the pod yet.
             drop(kafka.accept());
-            answer_as_kafka(&kafka);
+            respond_as_kafka(&kafka);
         });
-        place.assert_refused(&format!("controller 2 at {other} runs Apache Kafka"));
+        place.assert_rejected(&format!("controller 2 at {other} runs Apache Kafka"));
     }
 }
 
@@ -425,12 +425,12 @@ fn kafkas_volumes_are_taken_over_as_they_are_and_after_a_clean_stop() {
     place.fill();
     place.pass_for_kafkas();
     place.configure(&[0, 1], "");
-    place.assert_refused("cannot be taken over");
+    place.assert_rejected("cannot be taken over");
     place.configure(&[0], "");
     place.assert_filled();
     place.pass_for_kafkas();
     std::fs::remove_file(place.volume(0).join(".kafka_cleanshutdown")).unwrap();
-    place.assert_refused("was not stopped cleanly");
+    place.assert_rejected("was not stopped cleanly");
     place.start_with(&[("OTTLA_ACCEPT_KILLED_KAFKA", "true")]).unwrap().stop().unwrap();
     // If Ottla itself was killed, startup needs no confirmation.
     std::fs::remove_file(place.volume(0).join(".kafka_cleanshutdown")).unwrap();

@@ -51,7 +51,7 @@ fn fill(client: &mut Client) {
     wait_for("the local segments are gone", || offset(client, -4) == RECORDS);
 }
 
-fn assert_is_whole(client: &mut Client) {
+fn assert_is_complete(client: &mut Client) {
     assert_eq!(offset(client, -2), 0);
     for at in 0..RECORDS {
         wait_for("a remote record comes", || read(client, TOPIC, at) == [(at, at.to_string())]);
@@ -82,7 +82,7 @@ fn remote_records_outlive_the_checkpoints_of_their_start_and_epochs() {
         let _ = std::fs::remove_file(log_dir(dir.path()).join(file));
     }
     assert!(!log_dir(dir.path()).join("tiered-0/leader-epoch-checkpoint").exists());
-    assert_is_whole(&mut start(dir.path()).connect());
+    assert_is_complete(&mut start(dir.path()).connect());
 }
 
 #[test]
@@ -94,9 +94,9 @@ fn a_tiered_log_moves_to_another_directory_with_its_start() {
     let target = dir.path().join(if log_dir(dir.path()).ends_with("a") { "b" } else { "a" });
     assert_eq!(crate::moves::alter(client, &target, TOPIC, 0), 0);
     wait_for("it has moved", || target.join("tiered-0").exists());
-    assert_is_whole(client);
+    assert_is_complete(client);
     broker.stop();
-    assert_is_whole(&mut start(dir.path()).connect());
+    assert_is_complete(&mut start(dir.path()).connect());
 }
 
 #[test]
@@ -114,8 +114,8 @@ fn lost_metadata_moves_no_start_and_resets_no_consumer() {
     // Once this record is uploaded, the tiering tasks have run with the recreated metadata topic.
     assert_eq!(produce(client, TOPIC, batch_at(2_000, &["new"])).error_code, 0);
     wait_for("the new record is tiered", || offset(client, -4) == RECORDS + 1);
-    let answer = fetch(client, TOPIC, 0);
-    assert_eq!((answer.error_code, answer.log_start_offset, answer.records.unwrap().len()), (0, 0, 0));
+    let response = fetch(client, TOPIC, 0);
+    assert_eq!((response.error_code, response.log_start_offset, response.records.unwrap().len()), (0, 0, 0));
     wait_for("the new record comes", || read(client, TOPIC, RECORDS) == [(RECORDS, "new".to_owned())]);
 }
 
@@ -128,7 +128,7 @@ fn a_log_without_a_local_segment_continues_after_its_remote_ones() {
     std::fs::remove_file(log_dir(dir.path()).join(format!("tiered-0/{RECORDS:020}.log"))).unwrap();
     let broker = start(dir.path());
     assert_eq!(produce(&mut broker.connect(), TOPIC, batch(&["new"])).base_offset, RECORDS);
-    assert_is_whole(&mut broker.connect());
+    assert_is_complete(&mut broker.connect());
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn a_copy_that_is_missing_is_uploaded_again_before_its_local_segment_goes() {
     assert_eq!(offset(client, -4), 0);
     std::fs::write(store.join("restored"), "").unwrap();
     wait_for("the local segments are gone", || offset(client, -4) == RECORDS);
-    assert_is_whole(client);
+    assert_is_complete(client);
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn an_older_copy_is_read_if_its_replacement_is_missing() {
     broker.stop();
     std::fs::rename(&store, dir.path().join("wrong")).unwrap();
     std::fs::rename(&right, &store).unwrap();
-    assert_is_whole(&mut start(dir.path()).connect());
+    assert_is_complete(&mut start(dir.path()).connect());
 }
 
 #[test]
@@ -266,7 +266,7 @@ fn a_wrong_store_takes_no_upload_and_finishes_no_deletion() {
         assert_eq!(produce(client, "new", batch_at(now_ms(), &["v"])).error_code, 0);
     }
     wait_for_errors(&broker, TopicMeter::RemoteCopyErrors);
-    assert_eq!(cut(client, TOPIC), 0);
+    assert_eq!(delete_all_records(client, TOPIC), 0);
     wait_for_errors(&broker, TopicMeter::RemoteDeleteErrors);
     assert_eq!(topic_folders(&wrong), [] as [PathBuf; 0]);
     broker.stop();
@@ -299,7 +299,7 @@ fn another_url_is_used_once_it_shows_the_segments_or_is_accepted() {
 }
 
 /// Deletes all records of partition 0, and returns the error code.
-fn cut(client: &mut Client, topic: &str) -> i16 {
+fn delete_all_records(client: &mut Client, topic: &str) -> i16 {
     let partitions = vec![DeleteRecordsPartition::default().with_offset(-1)];
     let topics = vec![DeleteRecordsTopic::default().with_name(name(topic)).with_partitions(partitions)];
     let request = DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(10_000);
@@ -313,13 +313,13 @@ fn the_metadata_topic_is_neither_deleted_nor_truncated_while_segments_depend_on_
     let (client, store, away) = (&mut broker.connect(), dir.path().join("store"), dir.path().join("away"));
     let request = DeleteTopicsRequest::default().with_topic_names(vec![name(METADATA)]).with_timeout_ms(10_000);
     let assert_is_kept = |client: &mut Client, words: &str| {
-        let answer = client.call(&request, 5).responses.remove(0);
-        assert_eq!([answer.error_code, cut(client, METADATA)], [POLICY_VIOLATION; 2]);
-        assert!(answer.error_message.unwrap().contains(words));
+        let response = client.call(&request, 5).responses.remove(0);
+        assert_eq!([response.error_code, delete_all_records(client, METADATA)], [POLICY_VIOLATION; 2]);
+        assert!(response.error_message.unwrap().contains(words));
     };
     fill(client);
     assert_is_kept(client, "the topic tiered is tiered");
-    assert_is_whole(client);
+    assert_is_complete(client);
 
     std::fs::rename(&store, &away).unwrap();
     let off = [("remote.storage.enable", 0, Some("false")), ("remote.log.delete.on.disable", 0, Some("true"))];

@@ -311,7 +311,7 @@ fn partitions_are_added_and_serve_at_once() {
         (result.error_code, result.error_message.map(|m| m.to_string()).unwrap_or_default())
     };
     let absent = unique("absent");
-    let told = [
+    let returned = [
         grow(&topic, 1, None, false),
         grow(&topic, 0, None, false),
         grow(&topic, -1, None, false),
@@ -334,7 +334,7 @@ fn partitions_are_added_and_serve_at_once() {
         (3, String::new()),
         (0, String::new()),
     ];
-    assert_eq!(told, expected);
+    assert_eq!(returned, expected);
     assert_eq!(grow(&topic, 3, None, false), (0, String::new()));
     for partition in 0..3 {
         let offset = i64::from(partition == 0);

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 /// Lets a produce wait longer for the previous transaction's markers. The binaries of earlier releases need this
 /// setting, because they ignore [`raise_waits`].
-pub const PATIENT: &str = "add.partitions.to.txn.retry.backoff.max.ms=30000";
+pub const LONG_BACKOFF: &str = "add.partitions.to.txn.retry.backoff.max.ms=30000";
 pub const COMMIT: bool = true;
 pub const ABORT: bool = false;
 
@@ -65,11 +65,12 @@ impl Producer {
     pub fn init(&mut self) -> i16 {
         let request =
             InitProducerIdRequest::default().with_transactional_id(Some(id())).with_transaction_timeout_ms(600_000);
-        let told = self.client.call(&request.with_producer_id(ProducerId(self.id)).with_producer_epoch(self.epoch), 5);
-        self.go_on(told.error_code, told.producer_id, told.producer_epoch)
+        let returned =
+            self.client.call(&request.with_producer_id(ProducerId(self.id)).with_producer_epoch(self.epoch), 5);
+        self.resume(returned.error_code, returned.producer_id, returned.producer_epoch)
     }
 
-    fn go_on(&mut self, error: i16, id: ProducerId, epoch: i16) -> i16 {
+    fn resume(&mut self, error: i16, id: ProducerId, epoch: i16) -> i16 {
         if error == 0 {
             (self.id, self.epoch, self.sequence) = (id.0, epoch, 0);
         }
@@ -105,8 +106,9 @@ impl Producer {
 
     pub fn end(&mut self, committed: bool) -> i16 {
         let request = EndTxnRequest::default().with_transactional_id(id()).with_committed(committed);
-        let told = self.client.call(&request.with_producer_id(ProducerId(self.id)).with_producer_epoch(self.epoch), 5);
-        self.go_on(told.error_code, told.producer_id, told.producer_epoch)
+        let returned =
+            self.client.call(&request.with_producer_id(ProducerId(self.id)).with_producer_epoch(self.epoch), 5);
+        self.resume(returned.error_code, returned.producer_id, returned.producer_epoch)
     }
 
     pub fn described(&mut self) -> TransactionState {
@@ -144,8 +146,8 @@ fn transactions_follow_each_other_without_a_retry() {
             producer.client.send(&request, 12);
         }
         for at in 0..3 {
-            let told = &producer.client.receive::<ProduceRequest>(12).responses[0].partition_responses[0];
-            assert_eq!((told.error_code, told.base_offset), (0, 4 * round + at));
+            let returned = &producer.client.receive::<ProduceRequest>(12).responses[0].partition_responses[0];
+            assert_eq!((returned.error_code, returned.base_offset), (0, 4 * round + at));
         }
         assert_eq!(producer.end(round % 2 == 1), 0);
     }

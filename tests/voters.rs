@@ -38,20 +38,20 @@ fn add_request(id: i32, at: SocketAddr) -> AddRaftVoterRequest {
     }
 }
 
-fn told(code: i16, message: Option<kafka_protocol::protocol::StrBytes>) -> (i16, String) {
+fn outcome(code: i16, message: Option<kafka_protocol::protocol::StrBytes>) -> (i16, String) {
     (code, message.map(|m| m.to_string()).unwrap_or_default())
 }
 
 fn add(client: &mut Client, request: &AddRaftVoterRequest) -> (i16, String) {
     let response = client.call(request, 1);
-    told(response.error_code, response.error_message)
+    outcome(response.error_code, response.error_message)
 }
 
 fn remove(client: &mut Client, id: i32, directory: Uuid) -> (i16, String) {
     let request =
         RemoveRaftVoterRequest::default().with_cluster_id(None).with_voter_id(id).with_voter_directory_id(directory);
     let response = client.call(&request, 0);
-    told(response.error_code, response.error_message)
+    outcome(response.error_code, response.error_message)
 }
 
 /// Returns an address that refuses connections. Only root can bind port 1, and it is never assigned automatically.

@@ -45,7 +45,7 @@ fn an_unknown_key_or_version_closes_the_connection() {
 }
 
 #[test]
-fn api_versions_of_an_unknown_version_is_answered_in_version_0_with_its_own_range() {
+fn api_versions_of_an_unknown_version_gets_a_response_in_version_0_with_its_own_range() {
     let broker = Broker::start();
     let mut client = broker.connect();
     for version in [6, 7, 127, i16::MAX, -1] {
@@ -104,7 +104,7 @@ fn older_api_versions_do_not_list_features_whose_minimum_is_0() {
 }
 
 #[test]
-fn a_header_may_lack_the_client_id_and_carry_unknown_tags() {
+fn a_header_may_omit_the_client_id_and_carry_unknown_tags() {
     let broker = Broker::start();
     let mut client = broker.connect();
     // Header version 1, null client id.
@@ -225,7 +225,7 @@ fn a_slow_request_delays_later_ones_on_its_connection_only() {
 }
 
 #[test]
-fn acks_0_is_never_answered_and_an_error_closes_the_connection() {
+fn acks_0_never_gets_a_response_and_an_error_closes_the_connection() {
     let broker = Broker::start();
     let topic = &unique("silent");
     let mut client = broker.connect();
@@ -237,7 +237,7 @@ fn acks_0_is_never_answered_and_an_error_closes_the_connection() {
 }
 
 #[test]
-fn requests_in_flight_are_answered_after_the_client_has_shut_its_side() {
+fn requests_in_flight_get_responses_after_the_client_has_shut_its_side() {
     let broker = Broker::start();
     let mut client = broker.connect();
     for _ in 0..10 {

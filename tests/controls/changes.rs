@@ -37,19 +37,19 @@ impl Controlled {
     }
 
     #[track_caller]
-    fn refuses(&self, route: &str, body: Value, status: u16, said: &str) {
-        let refusal = self.refusal(&format!("/api/write/{route}"), body);
-        assert!(refusal.0 == status && refusal.1.contains(said), "{route}: {refusal:?}");
+    fn rejects(&self, route: &str, body: Value, status: u16, said: &str) {
+        let rejection = self.rejection(&format!("/api/write/{route}"), body);
+        assert!(rejection.0 == status && rejection.1.contains(said), "{route}: {rejection:?}");
     }
 
     /// Repeats a change while the node says to try again.
     fn write_when_ready(&self, route: &str, body: Value) -> (u16, String) {
-        let mut answer = (0, String::new());
+        let mut response = (0, String::new());
         wait_for(route, || {
-            answer = self.send("POST", &format!("/api/write/{route}"), &body.to_string());
-            !matches!(answer.0, 503 | 504)
+            response = self.send("POST", &format!("/api/write/{route}"), &body.to_string());
+            !matches!(response.0, 503 | 504)
         });
-        answer
+        response
     }
 
     fn of_partitions(&self, topic: &str, field: &str) -> Value {
@@ -70,10 +70,10 @@ fn ui_alone_changes_nothing_and_neither_does_another_site() {
     assert_eq!(node.send("POST", "/control/reset", "{}").0, 404);
     assert_eq!(node.send("GET", "/api/write/create_topic", r#"{"topic":"t"}"#).0, 405);
     for route in ROUTES {
-        read_only.refuses(route, json!({ "topic": "t" }), 403, "changes need --ui-write");
+        read_only.rejects(route, json!({ "topic": "t" }), 403, "changes need --ui-write");
         for headers in ["Host: localhost\r\nOrigin: http://example.org\r\n", "Host: example.org\r\n"] {
             node.headers = headers.into();
-            node.refuses(route, json!({ "topic": "t" }), 403, "is not allowed");
+            node.rejects(route, json!({ "topic": "t" }), 403, "is not allowed");
         }
     }
     node.headers.clear();
@@ -83,16 +83,16 @@ fn ui_alone_changes_nothing_and_neither_does_another_site() {
 #[test]
 fn a_topic_is_created_configured_emptied_and_deleted_by_its_id() {
     let node = Controlled::of(&[], writable);
-    node.refuses("create_topic", json!({ "topic": "a b" }), 409, "INVALID_TOPIC_EXCEPTION");
-    node.refuses("create_topic", json!({ "topic": "t", "config": { "retention.ms": "x" } }), 409, "retention.ms");
+    node.rejects("create_topic", json!({ "topic": "a b" }), 409, "INVALID_TOPIC_EXCEPTION");
+    node.rejects("create_topic", json!({ "topic": "t", "config": { "retention.ms": "x" } }), 409, "retention.ms");
     let config = json!({ "cleanup.policy": "compact", "retention.ms": "-1" });
     let id = &node.write("create_topic", json!({ "topic": "t", "partitions": 2, "config": config }))["id"];
     node.write("add_partitions", json!({ "topic": "t", "id": id, "partitions": 3 }));
-    node.refuses("add_partitions", json!({ "topic": "t", "id": id, "partitions": 1 }), 409, "INVALID_PARTITIONS");
+    node.rejects("add_partitions", json!({ "topic": "t", "id": id, "partitions": 1 }), 409, "INVALID_PARTITIONS");
     for partition in 0..3 {
         node.write("produce", json!({ "topic": "t", "partition": partition, "key": "k" }));
     }
-    node.refuses("empty_topic", json!({ "topic": "t", "id": id }), 409, "only compacted");
+    node.rejects("empty_topic", json!({ "topic": "t", "id": id }), 409, "only compacted");
     let config = json!({ "cleanup.policy": null, "segment.ms": "86400000" });
     node.write("configure_topic", json!({ "topic": "t", "id": id, "config": config }));
     let set = json!([["retention.ms", "-1"], ["segment.ms", "86400000"]]);
@@ -105,8 +105,8 @@ fn a_topic_is_created_configured_emptied_and_deleted_by_its_id() {
 
     node.write("create_topic", json!({ "topic": "t" }));
     for route in ["delete_topic", "empty_topic", "configure_topic"] {
-        node.refuses(route, json!({ "topic": "t", "id": id }), 409, "created again");
-        node.refuses(route, json!({ "topic": "t" }), 400, "id is required");
+        node.rejects(route, json!({ "topic": "t", "id": id }), 409, "created again");
+        node.rejects(route, json!({ "topic": "t" }), 400, "id is required");
     }
     assert_eq!(node.ask("topics", json!({}))["total"], 1);
 }
@@ -115,7 +115,7 @@ fn a_topic_is_created_configured_emptied_and_deleted_by_its_id() {
 fn delete_topic_enable_applies_to_the_web_ui() {
     let node = Controlled::with(&["delete.topic.enable=false"]);
     let id = &node.write("create_topic", json!({ "topic": "t" }))["id"];
-    node.refuses("delete_topic", json!({ "topic": "t", "id": id }), 409, "TOPIC_DELETION_DISABLED");
+    node.rejects("delete_topic", json!({ "topic": "t", "id": id }), 409, "TOPIC_DELETION_DISABLED");
 }
 
 #[test]
@@ -149,9 +149,9 @@ fn a_reset_commits_what_was_previewed() {
 
     delete(&mut client, "t");
     create(&mut client, "t", 1, &[]);
-    node.refuses("reset_offsets", json!({ "group": "g", "topics": topics }), 409, "created again");
+    node.rejects("reset_offsets", json!({ "group": "g", "topics": topics }), 409, "created again");
     node.write("delete_group", json!({ "group": "g" }));
-    node.refuses("delete_group", json!({ "group": "g" }), 404, "there is no group");
+    node.rejects("delete_group", json!({ "group": "g" }), 404, "there is no group");
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn json_for_a_topic_with_a_schema_is_encoded_or_rejected() {
     assert_eq!(node.write("check_schema", schema(json!("int")))["reasons"], json!([]));
     assert_eq!(node.write("register_schema", schema(json!(["null", "int"]))), json!({ "id": 1, "version": 1 }));
     assert!(node.write("check_schema", schema(json!("string")))["reasons"][0].is_string());
-    node.refuses("register_schema", schema(json!("string")), 409, "incompatible");
+    node.rejects("register_schema", schema(json!("string")), 409, "incompatible");
     let found = &node.write("serializer", json!({ "topic": "t", "field": "value" }))["schema"];
     assert_eq!((&found["subject"], &found["example"]), (&json!("t-value"), &json!(r#"{"n":0}"#)));
 
@@ -175,9 +175,9 @@ fn json_for_a_topic_with_a_schema_is_encoded_or_rejected() {
         assert_eq!(stored(json!({ "topic": "t", "value": "{}", "value_format": "text" })), b"{}");
         assert_eq!(stored(json!({ "topic": "t", "value": "AP8=", "value_format": "base64" })), [0, 255]);
         assert_eq!(stored(json!({ "topic": "t", "value": "no JSON" })), b"no JSON");
-        let (status, why) = node.refusal(path, json!({ "topic": "t", "value": r#"{"n":"1"}"# }));
+        let (status, why) = node.rejection(path, json!({ "topic": "t", "value": r#"{"n":"1"}"# }));
         assert!(status == 400 && why.contains("in the field 'n'"), "{why}");
-        assert_eq!(node.refusal(path, json!({ "topic": "t", "value": "{", "value_format": "schema" })).0, 400);
+        assert_eq!(node.rejection(path, json!({ "topic": "t", "value": "{", "value_format": "schema" })).0, 400);
     }
     assert_eq!(node.of_partitions("t", "end"), json!([8]));
 }
@@ -207,7 +207,7 @@ fn the_users_permissions_decide_at_the_node_that_acts() {
         with_registry(options);
         options.environment = vec![("CLUSTER_ID".to_owned(), cluster_id.to_string())];
     });
-    node.refuses("create_topic", json!({ "topic": "new" }), 401, "login");
+    node.rejects("create_topic", json!({ "topic": "new" }), 401, "login");
     node.log_in("alice", "alice");
     wait_for("broker 2 to know broker 1", || node.ask("groups", json!({}))["total"] == 2);
     assert_eq!(
@@ -215,12 +215,12 @@ fn the_users_permissions_decide_at_the_node_that_acts() {
         json!([])
     );
     assert_eq!(node.write("may", json!({ "group": "mine" }))["may"], json!(["reset_offsets", "delete_group"]));
-    node.refuses("create_topic", json!({ "topic": "new" }), 403, "TOPIC_AUTHORIZATION_FAILED");
-    node.refuses("register_schema", json!({ "subject": "theirs-value", "schema": "\"int\"" }), 403, "WRITE");
+    node.rejects("create_topic", json!({ "topic": "new" }), 403, "TOPIC_AUTHORIZATION_FAILED");
+    node.rejects("register_schema", json!({ "subject": "theirs-value", "schema": "\"int\"" }), 403, "WRITE");
     // The subject does not exist, so any use of the schema would fail with another status.
     let by_schema = json!({ "topic": "theirs", "value": "1", "value_schema": { "subject": "absent" } });
-    node.refuses("produce", by_schema, 403, "WRITE");
-    node.refuses("serializer", json!({ "topic": "theirs", "field": "value" }), 403, "WRITE");
+    node.rejects("produce", by_schema, 403, "WRITE");
+    node.rejects("serializer", json!({ "topic": "theirs", "field": "value" }), 403, "WRITE");
     for (name, id, status) in [("theirs", &ids[1], 403), ("mine", &ids[0], 200)] {
         for (route, body) in [
             ("produce", json!({ "topic": name, "value": "v" })),
@@ -231,10 +231,10 @@ fn the_users_permissions_decide_at_the_node_that_acts() {
             ("add_partitions", json!({ "topic": name, "id": id, "partitions": 2 })),
             ("delete_topic", json!({ "topic": name, "id": id })),
         ] {
-            let answer = node.write_when_ready(route, body);
+            let response = node.write_when_ready(route, body);
             // Kafka's name of the error shows that a handler has rejected the request.
-            let is_of_handler = status == 200 || answer.1.contains("_AUTHORIZATION_FAILED");
-            assert!(answer.0 == status && is_of_handler, "{route} of {name}: {answer:?}");
+            let is_of_handler = status == 200 || response.1.contains("_AUTHORIZATION_FAILED");
+            assert!(response.0 == status && is_of_handler, "{route} of {name}: {response:?}");
         }
     }
     assert_eq!(end_offset(&mut admin, "theirs"), 0);

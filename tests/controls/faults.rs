@@ -127,7 +127,7 @@ fn every_api_that_takes_an_error_gives_it_to_what_is_selected_and_to_nothing_els
     let mut client = node.broker.connect();
     create(&mut client, "t", 1, &[]);
     let own_id = node.ask("requests", json!({}))["requests"][0]["client_id"].clone();
-    let apis = allowed(&node.refusal("/control/faults", json!({ "api": "*", "error": INJECTED.0 })).1);
+    let apis = allowed(&node.rejection("/control/faults", json!({ "api": "*", "error": INJECTED.0 })).1);
     assert!(apis.len() > 30, "{apis:?}");
     let selectors = [
         ("client_id", own_id),
@@ -240,17 +240,17 @@ fn members_of_a_consumer_group_get_new_partitions_only_when_all_have_revoked() {
     find_coordinator(&mut client, "g");
     let mut epochs = ["a", "b"].map(|member| standing(&mut client, &joining("g", member)).0);
     // Each member reports an empty assignment, which acknowledges any revocation.
-    let mut told = |at: usize| {
+    let mut returned = |at: usize| {
         let (epoch, partitions) =
             standing(&mut client, &beat("g", ["a", "b"][at], epochs[at]).with_topic_partitions(Some(Vec::new())));
         epochs[at] = epoch;
         partitions.map(|all| all.len())
     };
-    let _ = [0, 0, 1, 1].map(&mut told);
+    let _ = [0, 0, 1, 1].map(&mut returned);
     node.control("rebalance", json!({ "group": "g" }));
-    assert!([0, 0, 0].map(&mut told).iter().all(|count| *count != Some(1)));
-    assert_ne!(told(1), Some(1));
-    assert_eq!([1, 0].map(told), [Some(1), Some(1)]);
+    assert!([0, 0, 0].map(&mut returned).iter().all(|count| *count != Some(1)));
+    assert_ne!(returned(1), Some(1));
+    assert_eq!([1, 0].map(returned), [Some(1), Some(1)]);
 }
 
 #[test]

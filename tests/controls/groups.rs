@@ -41,7 +41,7 @@ fn reached(node: &Controlled, fields: Value) -> Value {
 /// Asserts that a wait for "g" times out, and eventually for this reason.
 fn assert_missing(node: &Controlled, fields: Value, reason: &str) {
     wait_for(reason, || {
-        let (status, text) = node.refusal("/control/wait", goal(fields.clone(), 0));
+        let (status, text) = node.rejection("/control/wait", goal(fields.clone(), 0));
         assert_eq!(status, 504, "{text}");
         text.contains(reason)
     });
@@ -69,7 +69,7 @@ fn an_evicted_classic_member_cannot_commit() {
     assert_eq!(commit(&mut client, &request, 9), [(0, UNKNOWN_MEMBER_ID)]);
     assert_eq!(heartbeat(&mut client, "g", &member, generation), UNKNOWN_MEMBER_ID);
     assert_eq!(reached(&node, json!({ "members": 0 })), json!({ "state": "Empty", "members": 0 }));
-    assert_eq!(node.refusal("/control/evict", json!({ "group": "g" })).0, 409);
+    assert_eq!(node.rejection("/control/evict", json!({ "group": "g" })).0, 409);
     assert_missing(&node, caught_up(), "neither members nor committed offsets");
 }
 
@@ -218,9 +218,9 @@ fn waits_are_limited_and_block_no_other_control() {
     wait_for("a rejection", || waits.iter().any(|wait| wait.is_finished()));
     node.advance(DAY_MS);
     stable(&mut node.broker.connect(), "g");
-    let answers = Vec::from_iter(waits.into_iter().map(|wait| wait.join().unwrap()));
-    let count = |text| answers.iter().filter(|answer| answer.contains(text)).count();
-    assert_eq!([count("Stable"), count("24 waits are already in progress")], [24, 1], "{answers:?}");
+    let responses = Vec::from_iter(waits.into_iter().map(|wait| wait.join().unwrap()));
+    let count = |text| responses.iter().filter(|response| response.contains(text)).count();
+    assert_eq!([count("Stable"), count("24 waits are already in progress")], [24, 1], "{responses:?}");
 }
 
 #[test]
@@ -236,7 +236,7 @@ fn errors_say_what_exists_and_what_is_allowed() {
         ("wait", json!({ "group": "g", "topics": ["t"] }), 400, "only with \"caught_up\":true"),
         ("wait", json!({ "group": "g", "caught_up": true, "topics": "t" }), 400, "a list of one or more topic names"),
     ] {
-        let refusal = node.refusal(&format!("/control/{control}"), body);
-        assert!(refusal.0 == status && refusal.1.contains(text), "{refusal:?}");
+        let rejection = node.rejection(&format!("/control/{control}"), body);
+        assert!(rejection.0 == status && rejection.1.contains(text), "{rejection:?}");
     }
 }

@@ -83,8 +83,8 @@ fn invalid_input_reports_the_allowed_values_and_changes_nothing() {
         ("leader", json!({ "topic": "t", "partition": 0 }), 409, "its in-sync replicas are [1]"),
         ("produce", json!({ "topic": "t", "headers": { "a": "b" } }), 400, "must be [[name, value], …]"),
     ] {
-        let refusal = node.refusal(&format!("/control/{control}"), body.clone());
-        assert!(refusal.0 == status && refusal.1.contains(said), "{control} {body}: {refusal:?}");
+        let rejection = node.rejection(&format!("/control/{control}"), body.clone());
+        assert!(rejection.0 == status && rejection.1.contains(said), "{control} {body}: {rejection:?}");
     }
     assert_eq!(node.send("POST", "/control/reset", "{").0, 400);
     assert_eq!(node.send("GET", "/control/reset", "").0, 405);
@@ -120,7 +120,10 @@ fn a_user_sees_and_does_what_the_acls_allow() {
     admin.call(&CreateAclsRequest::default().with_creations(acls), 3);
     for login in [None, Some(("alice", "bob")), Some(("nobody", "")), Some(("alice\0alice", "alice"))] {
         login.into_iter().for_each(|(user, password)| node.log_in(user, password));
-        assert_eq!([node.refusal("/api/node", json!({})).0, node.refusal("/control/reset", json!({})).0], [401, 401]);
+        assert_eq!(
+            [node.rejection("/api/node", json!({})).0, node.rejection("/control/reset", json!({})).0],
+            [401, 401]
+        );
     }
     node.log_in("alice", "alice");
     assert_eq!(each(&node.ask("topics", json!({ "internal": true }))["topics"], "name"), json!(["listed", "mine"]));
@@ -146,7 +149,7 @@ fn a_user_sees_and_does_what_the_acls_allow() {
         ("/control/reset", json!({})),
         ("/control/step", json!({})),
     ] {
-        assert_eq!(node.refusal(path, body).0, 403, "{path}");
+        assert_eq!(node.rejection(path, body).0, 403, "{path}");
     }
     node.log_in("admin", "admin");
     node.control("reset", json!({}));
@@ -156,7 +159,7 @@ fn a_user_sees_and_does_what_the_acls_allow() {
 fn a_node_with_logins_and_no_authorizer_needs_a_login_too() {
     let settings: Vec<_> = SETTINGS.iter().copied().filter(|it| *it != AUTHORIZER).collect();
     let mut node = Controlled::with(&settings);
-    assert_eq!(node.refusal("/api/topics", json!({})).0, 401);
+    assert_eq!(node.rejection("/api/topics", json!({})).0, 401);
     node.log_in("bob", "bob");
     assert_eq!(node.ask("node", json!({}))["user"], "bob");
 }
@@ -165,9 +168,9 @@ fn a_node_with_logins_and_no_authorizer_needs_a_login_too() {
 fn with_an_authorizer_and_no_logins_the_controls_are_those_of_anonymous() {
     let node = Controlled::with(&[AUTHORIZER, "super.users=User:ANONYMOUS"]);
     node.control("reset", json!({}));
-    assert!(node.refusal("/api/topics", json!({})).1.contains("none of its listeners has PLAIN or SCRAM"));
+    assert!(node.rejection("/api/topics", json!({})).1.contains("none of its listeners has PLAIN or SCRAM"));
     let node = Controlled::with(&[AUTHORIZER]);
-    assert_eq!(node.refusal("/control/reset", json!({})).0, 403);
+    assert_eq!(node.rejection("/control/reset", json!({})).0, 403);
 }
 
 #[test]
@@ -202,8 +205,8 @@ fn every_http_port_rejects_an_unknown_host_name_from_browsers_only() {
             ("Host: localhost:1\r\nAccept-Language: en", "200"),
             ("Host: listed.test:1\r\nAccept-Language: en", "200"),
         ] {
-            let answer = get(address, path, headers);
-            assert_eq!(&answer[9..12], status, "{path} with {headers}: {answer}");
+            let response = get(address, path, headers);
+            assert_eq!(&response[9..12], status, "{path} with {headers}: {response}");
         }
     }
     assert_eq!(&get(node.admin, "/no-such-route", rebound)[9..12], "403");

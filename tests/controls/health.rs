@@ -55,7 +55,7 @@ fn a_healthy_node_reports_no_problem_and_nothing_missing() {
         assert_eq!(node.ask(list, json!({}))["missing"], nothing, "{list}");
     }
     assert_eq!(node.ask("topics", json!({}))["unread"], 0);
-    assert_eq!(node.refusal("/api/topics", json!({ "condition": "bad" })).0, 400);
+    assert_eq!(node.rejection("/api/topics", json!({ "condition": "bad" })).0, 400);
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn lists_name_a_silent_broker_and_say_when_nobody_could_be_asked() {
     assert_eq!([&groups["missing"], &transactions["missing"]], [&dead, &dead]);
     assert_eq!(node.ask("consumers", json!({ "topic": "t" }))["missing"], dead);
     assert_eq!(each(&disks["brokers"], "error"), json!([null, "BROKER_NOT_AVAILABLE"]));
-    assert_eq!(node.refusal("/api/settings", json!({ "broker": 2 })).0, 503);
+    assert_eq!(node.rejection("/api/settings", json!({ "broker": 2 })).0, 503);
 }
 
 #[test]
@@ -169,7 +169,7 @@ fn a_full_disk_and_its_topics_are_shown_to_authorized_users() {
     assert_ne!(produce(&mut admin, "mine", batch(&["v"])).error_code, 0);
     node.log_in("alice", "alice");
     assert_eq!(node.ask("health", json!({}))["disks"], json!([]));
-    assert_eq!(node.refusal("/api/disks", json!({})).0, 403);
+    assert_eq!(node.rejection("/api/disks", json!({})).0, 403);
 
     node.allow_alice(Operation::Describe, ResourceType::Topic, "mine");
     node.allow_alice(Operation::Describe, ResourceType::Cluster, "kafka-cluster");
@@ -185,7 +185,7 @@ fn a_brokers_settings_need_describe_configs_and_have_no_secrets() {
     let mut node = Controlled::with(&[SETTINGS, &["log.retention.ms=7200000"]].concat());
     node.log_in("alice", "alice");
     node.allow_alice(Operation::Describe, ResourceType::Cluster, "kafka-cluster");
-    assert_eq!(node.refusal("/api/settings", json!({ "broker": 1 })).0, 403);
+    assert_eq!(node.rejection("/api/settings", json!({ "broker": 1 })).0, 403);
     node.allow_alice(Operation::DescribeConfigs, ResourceType::Cluster, "kafka-cluster");
     let configs = node.ask("settings", json!({ "broker": 1 }))["configs"].take();
     for (name, value, source, sensitive) in [
@@ -197,5 +197,5 @@ fn a_brokers_settings_need_describe_configs_and_have_no_secrets() {
         assert_eq!(found, Some(&json!({ "name": name, "value": value, "source": source, "sensitive": sensitive })));
     }
     assert!(!configs.to_string().contains("user_alice"), "{configs}");
-    assert_eq!(node.refusal("/api/settings", json!({ "broker": 7 })).0, 404);
+    assert_eq!(node.rejection("/api/settings", json!({ "broker": 7 })).0, 404);
 }

@@ -49,8 +49,8 @@ fn rebalances_need_describe_on_the_group_and_clients_on_the_cluster() {
     let mut member = connect_at(node.broker.address, "admin");
     stable(&mut member, "g");
     node.log_in("alice", "alice");
-    assert_eq!(node.refusal("/api/rebalances", json!({ "group": "g" })).0, 403);
-    assert_eq!(node.refusal("/api/clients", json!({})).0, 403);
+    assert_eq!(node.rejection("/api/rebalances", json!({ "group": "g" })).0, 403);
+    assert_eq!(node.rejection("/api/clients", json!({})).0, 403);
     assert_eq!(node.ask("diagnoses", json!({}))["diagnoses"], json!([]));
 
     node.allow_alice(Operation::Describe, ResourceType::Group, "g");
@@ -109,7 +109,7 @@ fn acls_are_listed_for_users_who_may_describe_the_cluster() {
     let mut node = Controlled::with(SETTINGS);
     node.log_in("alice", "alice");
     node.allow_alice(Operation::Read, ResourceType::Topic, "orders");
-    assert_eq!(node.refusal("/api/acls", json!({})).0, 403);
+    assert_eq!(node.rejection("/api/acls", json!({})).0, 403);
     node.allow_alice(Operation::Describe, ResourceType::Cluster, "kafka-cluster");
     let orders = json!({
         "principal": "User:alice", "permission": "ALLOW", "operation": "READ", "type": "TOPIC", "name": "orders",

@@ -12,7 +12,6 @@ mod health;
 mod insights;
 mod late_markers;
 mod offline;
-mod page;
 mod races;
 mod reading;
 mod records;
@@ -22,6 +21,7 @@ mod requests;
 mod reset;
 mod restart;
 mod running_clients;
+mod web_ui;
 
 use crate::admin_listener::send;
 use crate::fixture::*;
@@ -82,15 +82,15 @@ impl Controlled {
     fn send(&self, method: &str, path: &str, body: &str) -> (u16, String) {
         let request =
             format!("{method} {path} HTTP/1.1\r\n{}Content-Length: {}\r\n\r\n{body}", self.headers, body.len());
-        let answer = send(self.admin, &request);
-        let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_else(|| panic!("no response: {answer:?}"));
+        let response = send(self.admin, &request);
+        let (head, body) = response.split_once("\r\n\r\n").unwrap_or_else(|| panic!("no response: {response:?}"));
         (head[9..12].parse().unwrap(), body.to_owned())
     }
 
     fn call(&self, method: &str, path: &str, body: Value) -> Value {
-        let (status, answer) = self.send(method, path, &body.to_string());
-        assert_eq!(status, 200, "{path} {body}: {answer}");
-        serde_json::from_str(&answer).unwrap()
+        let (status, response) = self.send(method, path, &body.to_string());
+        assert_eq!(status, 200, "{path} {body}: {response}");
+        serde_json::from_str(&response).unwrap()
     }
 
     fn control(&self, name: &str, body: Value) -> Value {
@@ -102,10 +102,10 @@ impl Controlled {
     }
 
     /// Sends a request that must fail, and returns the status and the error message.
-    fn refusal(&self, path: &str, body: Value) -> (u16, String) {
-        let (status, answer) = self.send("POST", path, &body.to_string());
-        let answer: Value = serde_json::from_str(&answer).unwrap();
-        (status, answer["error"].as_str().unwrap_or_else(|| panic!("{path} {body}: {answer}")).to_owned())
+    fn rejection(&self, path: &str, body: Value) -> (u16, String) {
+        let (status, response) = self.send("POST", path, &body.to_string());
+        let response: Value = serde_json::from_str(&response).unwrap();
+        (status, response["error"].as_str().unwrap_or_else(|| panic!("{path} {body}: {response}")).to_owned())
     }
 
     fn advance(&self, ms: i64) {

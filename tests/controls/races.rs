@@ -195,7 +195,7 @@ fn a_new_coordinator_is_loading() {
 }
 
 #[test]
-fn librdkafka_is_never_told_that_a_new_coordinator_is_the_wrong_one() {
+fn librdkafka_never_gets_not_coordinator_from_a_new_coordinator() {
     let mut errors = Vec::new();
     for seed in 1..=5 {
         let node = Controlled::of(&[], |options| enable_races(options, seed, "loading-coordinator"));

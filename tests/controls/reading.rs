@@ -160,7 +160,7 @@ fn a_filter_selects_in_the_order_of_time_from_either_end_and_a_mistake_is_reject
     }
     let until = json!({ "filter": filter, "until": { "0": 599, "1": 2 } });
     assert_eq!(paged(&node, "earliest", until), [(1, 1), (0, 300)]);
-    let (status, why) = node.refusal("/api/records", json!({ "topic": "t", "filter": "n = 3" }));
+    let (status, why) = node.rejection("/api/records", json!({ "topic": "t", "filter": "n = 3" }));
     assert!(status == 400 && why.starts_with(r#"The filter has "n" where a field is needed"#), "{why}");
 }
 
@@ -264,8 +264,8 @@ fn a_streams_group_has_a_lag_and_hides_its_members_from_users_who_may_not_descri
     let assignment = &node.ask("group", json!({ "group": "g" }))["members"][0]["assignment"];
     assert_eq!(each(assignment, "partitions"), json!([[0, 1], [0]]));
     let rows = |node: &Controlled| {
-        let answers = [node.ask("groups", json!({})), node.ask("consumers", json!({ "topic": "t" }))];
-        json!(answers.map(|it| ["type", "members", "lag", "partial"].map(|field| it["groups"][0][field].clone())))
+        let responses = [node.ask("groups", json!({})), node.ask("consumers", json!({ "topic": "t" }))];
+        json!(responses.map(|it| ["type", "members", "lag", "partial"].map(|field| it["groups"][0][field].clone())))
     };
     assert_eq!(rows(&node), json!([["streams", 1, 6, true], ["streams", 1, 6, true]]));
 
@@ -277,7 +277,7 @@ fn a_streams_group_has_a_lag_and_hides_its_members_from_users_who_may_not_descri
         node.send("POST", "/api/consumers", r#"{"topic":"t"}"#).0 == 200 && node.ask("groups", json!({}))["total"] == 1
     });
     assert_eq!(rows(&node), json!([["streams", null, 6, false], ["streams", null, 6, false]]));
-    assert_eq!(node.refusal("/api/group", json!({ "group": "g" })).0, 403);
+    assert_eq!(node.rejection("/api/group", json!({ "group": "g" })).0, 403);
 }
 
 #[test]

@@ -39,13 +39,13 @@ impl Controlled {
     }
 
     fn check_unknown_start(&self, topic: &str, since: &Value) {
-        let (status, message) = self.refusal("/control/records", json!({ "topic": topic, "since": since }));
+        let (status, message) = self.rejection("/control/records", json!({ "topic": topic, "since": since }));
         assert!(status == 409 && message.starts_with("the test's start is unknown"), "{message}");
     }
 
     fn timeout(&self, topic: &str, mut body: Value) -> String {
         (body["topic"], body["timeout_ms"]) = (topic.into(), 0.into());
-        let (status, message) = self.refusal("/control/records", body);
+        let (status, message) = self.rejection("/control/records", body);
         assert_eq!(status, 504, "{message}");
         message
     }
@@ -176,7 +176,7 @@ fn values_are_encoded_and_decoded_with_the_topics_schemas() {
     }
 
     let mismatch = json!({ "topic": "t", "value": r#"{"id":"one"}"#, "value_format": "json" });
-    let (status, message) = node.refusal("/control/produce", mismatch);
+    let (status, message) = node.rejection("/control/produce", mismatch);
     assert!(status == 400 && message.contains("does not match schema 2"), "{message}");
     node.put("t", json!({ "value": "not an order", "value_format": "string" }));
     node.put("t", json!({ "value": STANDARD.encode([0, 0, 0, 0, 2, 0xff]), "value_format": "base64" }));
@@ -279,8 +279,8 @@ fn headers_count_with_their_bytes_unless_they_exhaust_the_memory() {
 #[test]
 fn a_client_that_is_still_sending_a_large_body_gets_the_reason() {
     let body = json!({ "topic": "t", "value": "v".repeat(30 << 20) });
-    let refusal = without_ui(&[]).refusal("/control/produce", body);
-    assert_eq!(refusal, (413, "a body may have at most 4194304 bytes".to_owned()));
+    let rejection = without_ui(&[]).rejection("/control/produce", body);
+    assert_eq!(rejection, (413, "a body may have at most 4194304 bytes".to_owned()));
 }
 
 #[test]
@@ -369,7 +369,7 @@ fn only_the_format_json_truncates_a_time_to_its_type() {
     let time = r#""2030-01-31T23:59:59.999999999+01:00""#;
     node.put("t", json!({ "value": time, "value_format": "json" }));
     assert_eq!(node.records("t", json!({}))[0]["value"]["json"], r#""2030-01-31T22:59:59.999Z""#);
-    assert_eq!(node.refusal("/control/produce", json!({ "topic": "t", "value": time })).0, 400);
+    assert_eq!(node.rejection("/control/produce", json!({ "topic": "t", "value": time })).0, 400);
 }
 
 #[test]
@@ -384,12 +384,12 @@ fn invalid_fields_are_rejected_with_their_values() {
         ("produce", json!({ "create": true }), 404, "auto.create.topics.enable is false"),
     ] {
         body["topic"] = "t".into();
-        let refusal = node.refusal(&format!("/control/{control}"), body);
-        assert!(refusal.0 == status && refusal.1.contains(said), "{refusal:?}");
+        let rejection = node.rejection(&format!("/control/{control}"), body);
+        assert!(rejection.0 == status && rejection.1.contains(said), "{rejection:?}");
     }
     let node = without_ui(&[]);
-    assert_eq!(node.refusal("/control/produce", json!({ "topic": "t" })).0, 404);
-    assert_eq!(node.refusal("/control/produce", json!({ "topic": "a b", "create": true })).0, 400);
+    assert_eq!(node.rejection("/control/produce", json!({ "topic": "t" })).0, 404);
+    assert_eq!(node.rejection("/control/produce", json!({ "topic": "a b", "create": true })).0, 400);
 }
 
 #[test]
@@ -402,8 +402,8 @@ fn a_user_needs_the_permissions_of_a_client_and_learns_of_no_other_topic() {
     node.allow_alice(Operation::Read, ResourceType::Topic, "secrets");
     node.allow_alice(Operation::Write, ResourceType::Topic, "secrets");
     node.log_in("alice", "alice");
-    assert_eq!(node.refusal("/control/records", json!({ "topic": "secret" })).0, 403);
-    assert_eq!(node.refusal("/control/produce", json!({ "topic": "secrets", "create": true })).0, 403);
+    assert_eq!(node.rejection("/control/records", json!({ "topic": "secret" })).0, 403);
+    assert_eq!(node.rejection("/control/produce", json!({ "topic": "secrets", "create": true })).0, 403);
     let message = node.timeout("secrets", json!({ "count": 1 }));
     assert!(!message.contains("\"secret\""), "{message}");
 
@@ -424,7 +424,7 @@ fn check_unnoticed(node: &Controlled, topic: &str) {
     node.put(topic, json!({ "value": "v" }));
     assert_eq!(node.texts(topic, json!({ "count": 1, "since": since })), ["v"]);
     let waited = json!({ "topic": topic, "count": 2, "since": since, "timeout_ms": 50 });
-    assert_eq!(node.refusal("/control/records", waited).0, 504);
+    assert_eq!(node.rejection("/control/records", waited).0, 504);
     assert_eq!(each(&node.call("GET", "/control/faults", json!({}))["faults"], "hits"), json!([0]));
     let report = node.call("GET", "/control/requests", json!({}));
     assert_eq!([&report["failed"], &report["diagnoses"]], [&json!([]); 2]);

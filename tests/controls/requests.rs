@@ -96,8 +96,8 @@ fn a_fault_selects_a_node_that_exists() {
     let node = Controlled::with(&[]);
     let id = node.broker.node().unwrap().node().id;
     let fault = |id| json!({ "api": "Produce", "error": "NOT_ENOUGH_REPLICAS", "node": id });
-    let refusal = node.refusal("/control/faults", fault(77));
-    assert_eq!(refusal, (400, format!("node is 77, but must be one of {id}")));
+    let rejection = node.rejection("/control/faults", fault(77));
+    assert_eq!(rejection, (400, format!("node is 77, but must be one of {id}")));
     assert_eq!(node.control("faults", fault(id))["node"], id);
     let mut client = node.broker.connect();
     create(&mut client, "t", 1, &[]);

@@ -12,7 +12,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 fn a_snapshot_is_rejected_while_a_transaction_stays_open() {
     let node = Controlled::of(&[], keep_default_waits);
     assert_eq!(Producer::first(&node.broker).write(), 0);
-    assert!(node.refusal("/control/snapshots", json!({ "name": "s" })).1.contains("a transaction is open, as in t-0"));
+    assert!(
+        node.rejection("/control/snapshots", json!({ "name": "s" })).1.contains("a transaction is open, as in t-0")
+    );
 }
 
 #[test]
@@ -63,7 +65,7 @@ fn a_snapshot_brings_back_offsets_gaps_and_aborted_transactions() {
     wait_for("the files to go", || files().all(|name| !name.to_string_lossy().ends_with("-delete")));
     assert_eq!(each(&node.call("GET", "/control/snapshots", json!({}))["snapshots"], "topics"), json!([4]));
     node.call("DELETE", "/control/snapshots/s", json!({}));
-    assert_eq!(node.refusal("/control/reset", json!({ "snapshot": "s" })).0, 404);
+    assert_eq!(node.rejection("/control/reset", json!({ "snapshot": "s" })).0, 404);
 }
 
 #[test]

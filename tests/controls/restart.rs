@@ -86,16 +86,16 @@ fn a_corrupt_snapshot_is_rejected_by_name_and_changes_nothing() {
     names.iter().for_each(|name| drop(node.control("snapshots", json!({ "name": name }))));
     produce(&mut client, "t", batch(&["later"]));
     let restarted = after_crash(&node, |dir| {
-        let damages: [fn(&mut Vec<u8>); 3] = [Vec::clear, |it| it[100] ^= 1, |it| it.truncate(it.len() - 1)];
-        for (name, damage) in names.into_iter().zip(damages) {
+        let corruptions: [fn(&mut Vec<u8>); 3] = [Vec::clear, |it| it[100] ^= 1, |it| it.truncate(it.len() - 1)];
+        for (name, corruption) in names.into_iter().zip(corruptions) {
             let path = dir.join(format!("ottla-snapshot-{name}.bin"));
             let mut bytes = std::fs::read(&path).unwrap();
-            damage(&mut bytes);
+            corruption(&mut bytes);
             std::fs::write(path, bytes).unwrap();
         }
     });
     for name in names {
-        let (status, said) = restarted.refusal("/control/reset", json!({ "snapshot": name }));
+        let (status, said) = restarted.rejection("/control/reset", json!({ "snapshot": name }));
         assert!(status == 409 && said.contains(&format!("ottla-snapshot-{name}.bin cannot be read")), "{said}");
     }
     assert_eq!(read(&mut restarted.broker.connect(), "t", 0), [(0, "later".to_owned())]);
@@ -111,7 +111,7 @@ fn a_snapshot_that_cannot_be_written_leaves_the_older_one() {
     let before = node.control("snapshots", json!({ "name": "s" }));
     create(&mut node.broker.connect(), "t", 1, &[]);
     std::fs::create_dir(data(node.dir.path(), "ottla-snapshot.staged")).unwrap();
-    let (status, said) = node.refusal("/control/snapshots", json!({ "name": "s" }));
+    let (status, said) = node.rejection("/control/snapshots", json!({ "name": "s" }));
     assert!(status == 503 && said.contains("the snapshot cannot be written in"), "{said}");
     assert_eq!(snapshots(&node), json!([before]));
 }

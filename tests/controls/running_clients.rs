@@ -102,7 +102,7 @@ fn kept_topics_are_empty_and_keep_their_end_offsets() {
     assert_ne!(produce(&mut client, "compacted", batch(&["it is still compacted, and needs keys"])).error_code, 0);
     assert_eq!(produce(&mut client, "compacted", keyed("c", "c")).base_offset, 2);
     assert_eq!(fetch(&mut client, "t", 1).last_stable_offset, 1);
-    assert_eq!(node.refusal("/control/reset", json!({ "keep_topics": "yes" })).0, 400);
+    assert_eq!(node.rejection("/control/reset", json!({ "keep_topics": "yes" })).0, 400);
     node.control("reset", json!({}));
     assert_eq!(node.ask("topics", json!({}))["total"], 0);
 }
@@ -277,7 +277,7 @@ fn a_member_whose_connection_is_closed_leaves_no_group() {
     standing(&mut client, &joining("g", "m"));
     drop(client);
     let consumers = &node.broker.node().unwrap().node().testing.controls.as_ref().unwrap().consumers;
-    wait_for("the connection's end", || consumers.answered().iter().all(|(_, is_connected)| !is_connected));
+    wait_for("the connection's end", || consumers.responded_to().iter().all(|(_, is_connected)| !is_connected));
     node.control("reset", json!({}));
     assert_eq!(node.ask("topics", json!({ "internal": true }))["total"], 0);
 }
@@ -295,8 +295,8 @@ fn a_schema_id_keeps_its_meaning() {
             "Host: localhost\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: {}",
             body.len()
         );
-        let answer = send(address, &format!("{method} {path} HTTP/1.1\r\n{head}\r\n\r\n{body}"));
-        serde_json::from_str::<Value>(answer.split_once("\r\n\r\n").unwrap().1).unwrap()
+        let response = send(address, &format!("{method} {path} HTTP/1.1\r\n{head}\r\n\r\n{body}"));
+        serde_json::from_str::<Value>(response.split_once("\r\n\r\n").unwrap().1).unwrap()
     };
     let record = |name: &str, kind: &str| {
         // The text is longer than one string of the metadata log.
@@ -316,7 +316,7 @@ fn a_schema_id_keeps_its_meaning() {
     for (body, subjects, next_id) in [(json!({ "snapshot": "s" }), json!(["Seed"]), 4), (json!({}), json!([]), 5)] {
         node.control("reset", body);
         assert_eq!(call("GET", "/subjects", ""), subjects);
-        assert!(before.iter().all(|(path, answer)| call("GET", path, "") == *answer));
+        assert!(before.iter().all(|(path, response)| call("GET", path, "") == *response));
         assert_eq!(call("GET", "/subjects/Order/versions/1", "")["error_code"], 40401);
         assert_eq!(register(&format!("Refund{next_id}"), "int", json!([])), next_id);
     }

@@ -19,8 +19,8 @@ fn the_operator_learns_of_a_recovery_while_it_lasts() {
         disk.repair();
         (recovering, starting.join().unwrap().unwrap())
     });
-    let told = r#"{"brokerState":2,"recoveryState":{"remainingLogsToRecover":1,"remainingSegmentsToRecover":1}}"#;
-    assert!(recovering.ends_with(told), "{recovering}");
+    let reported = r#"{"brokerState":2,"recoveryState":{"remainingLogsToRecover":1,"remainingSegmentsToRecover":1}}"#;
+    assert!(recovering.ends_with(reported), "{recovering}");
     assert!(state().ends_with(r#"{"brokerState":3}"#));
     node.stop().unwrap();
 }
@@ -31,8 +31,8 @@ fn the_metadata_log_stays_where_it_is_if_the_other_volume_is_full() {
     place.fill();
     place.configure(&[1, 0], "");
     disk.break_below(&place.volume(1).join(format!("{METADATA}.copy-delete/quorum-state")), Fault::Full);
-    let refusal = place.start_on(Arc::new(disk), &[]).unwrap_err();
-    assert!(refusal.starts_with("the metadata log cannot be moved"), "{refusal}");
+    let rejection = place.start_on(Arc::new(disk), &[]).unwrap_err();
+    assert!(rejection.starts_with("the metadata log cannot be moved"), "{rejection}");
     place.configure(&[0, 1], "");
     place.assert_filled();
     assert_eq!(moves::named(&place.volume(1), METADATA, ""), [""; 0]);

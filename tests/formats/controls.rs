@@ -22,7 +22,7 @@ const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 /// A setting of all brokers that has one value at the first start, one in the snapshot, and one at the end.
 const SETTING: &str = "log.cleaner.backoff.ms";
-const AT_FIRST_START: &str = "1001";
+const AT_FIRST_STARTUP: &str = "1001";
 const IN_SNAPSHOT: &str = "1002";
 const AT_END: &str = "1003";
 const VALUES: [&str; 5] = ["a", "b", "c", "d", "e"];
@@ -61,7 +61,7 @@ fn transactional_id(client: &mut Client) -> TransactionalId {
 /// Stores everything that the checks look for. It takes two starts, and returns the node of the last one.
 pub fn fill(binary: &str, home: &Path) -> Released {
     let node = Released::start(binary, home, &[]);
-    set_config(&mut Client::connect(node.address), BROKER, "", SETTING, AT_FIRST_START);
+    set_config(&mut Client::connect(node.address), BROKER, "", SETTING, AT_FIRST_STARTUP);
     node.end("-TERM");
 
     let node = Released::of(binary, home, options(home));
@@ -134,7 +134,7 @@ fn snapshots_and_reset_state_written_by_an_earlier_release_still_work() {
                 }
                 check_snapshot(home, client);
                 control(home, "POST", "reset", json!({}));
-                assert_eq!(config(client, BROKER, "", SETTING), AT_FIRST_START);
+                assert_eq!(config(client, BROKER, "", SETTING), AT_FIRST_STARTUP);
                 // Change the setting again, so that the next round passes only if it reads the saved first settings.
                 set_config(client, BROKER, "", SETTING, AT_END);
             };

@@ -3,7 +3,7 @@
 //!
 //! A node that ignored them could still serve intact data, so these tests call the code that reads each file.
 
-use super::damaged::MANIFEST;
+use super::corrupt::MANIFEST;
 use super::recovery::{disk, open_log};
 use super::{KEPT, NODES, Released, TIME, all, has_format_6, set_config, unpack_all};
 use crate::client::Client;

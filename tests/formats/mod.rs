@@ -4,16 +4,16 @@
 //! three, each stopped cleanly and killed. `scripts/keep-format` makes such an archive: it runs the ignored test below, which has the
 //! binary serve and fills it by [`fill`]. [`check`] knows what has to be there. All releases but the first also have
 //! the directories of [`secured`]. Since format version 3 there are those of [`schemas`] and [`tiered`], and a cluster that has taken
-//! over Kafka's metadata logs. Version 4 adds those of [`damaged`] and [`controls`], and a cluster after `ottla recover-quorum`.
-//! Version 5 adds an accepted loss, the seed of [`copied`], and the checksums and entries of [`recovery`].
-//! Version 6 adds the entries of [`histories`], the directory of [`settings`], and a seed that detects its own truncation.
-//! [`lookups`] has archives of its own.
+//! over Kafka's metadata logs. Version 4 adds those of [`corrupt`] and [`controls`], and a cluster after `ottla
+//! recover-quorum`. Version 5 adds an accepted loss, the seed of [`copied`], and the checksums and entries of
+//! [`recovery`]. Version 6 adds the entries of [`histories`], the directory of [`settings`], and a seed that detects
+//! its own truncation. [`lookups`] has archives of its own.
 //! [`peer`], [`brokers`] and [`replicas`] hold the bytes between nodes, and [`notes`] those of short-lived files.
 
 mod brokers;
 mod controls;
 mod copied;
-mod damaged;
+mod corrupt;
 mod histories;
 mod lookups;
 mod notes;
@@ -669,7 +669,7 @@ fn keep_format_4(binary: &str, dir: &Path, end: &str, signal: &'static str) {
     node.end(signal);
 
     let home = &dir.join(format!("damaged-{end}"));
-    damaged::fill(home, || Released::start(binary, home, &[])).end(signal);
+    corrupt::fill(home, || Released::start(binary, home, &[])).end(signal);
 
     controls::fill(binary, &dir.join(format!("controls-{end}"))).end(signal);
 
@@ -691,7 +691,7 @@ fn keep_format_5(binary: &str, dir: &Path, end: &str, signal: &'static str) {
     node.end(signal);
 
     let home = &dir.join(format!("accepted-{end}"));
-    let node = damaged::fill(home, || Released::start(binary, home, &[]));
+    let node = corrupt::fill(home, || Released::start(binary, home, &[]));
     node.run(binary, &["accept-loss", "--topic=lost", "--partition=0", "--yes"]);
     node.end(signal);
 

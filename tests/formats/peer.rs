@@ -18,7 +18,7 @@ use ottla_controller::raft::voters::Voter;
 use ottla_controller::raft::wire::{MessageKind, PeerMessage, PeerSnapshot, VoterStatus};
 use ottla_controller::voters::{AddVoter, RemoveVoter};
 use ottla_controller::wire::{
-    Answer, Greeting, OwnFields, Question, QuorumDescription, QuorumLeader, QuorumReplica, VoterRequest,
+    ControllerResponse, Greeting, OwnFields, Question, QuorumDescription, QuorumLeader, QuorumReplica, VoterRequest,
 };
 use ottla_metadata::acl::{Acl, Operation, PatternType, Permission, Principal, ResourceType};
 use ottla_metadata::log_report::{LogEnd, LogReport, LogReports};
@@ -40,7 +40,7 @@ fn text(text: &str) -> String {
     text.to_owned()
 }
 
-fn refusal() -> ApiError {
+fn rejection() -> ApiError {
     ApiError::new(KafkaError::InvalidRequest, "why")
 }
 
@@ -260,12 +260,12 @@ fn responses() -> Vec<(&'static str, Response)> {
         num_partitions: 3,
         replication_factor: 2,
     };
-    let deleted = DeletableTopicResult { name: Some(text("topic")), topic_id: TOPIC_ID, error: refusal() };
+    let deleted = DeletableTopicResult { name: Some(text("topic")), topic_id: TOPIC_ID, error: rejection() };
     let altered =
         AlteredPartition { leader_id: 1, leader_epoch: 2, isr: vec![3], leader_recovery_state: 1, partition_epoch: 4 };
     let altered = [Ok(altered), Err(KafkaError::FencedLeaderEpoch)];
     let altered = altered.map(|result| AlterPartitionResult { topic_id: TOPIC_ID, partition: 5, result }).to_vec();
-    let by_partition = || vec![(text("topic"), vec![(1, refusal())])];
+    let by_partition = || vec![(text("topic"), vec![(1, rejection())])];
     let assigned = vec![(DIRECTORY, vec![(TOPIC_ID, vec![(1, KafkaError::UnknownTopicId)])])];
     let token = Response::TokenCreated { id: text("id"), hmac: hmac(), issue_ms: 1, expiry_ms: 2, max_ms: 3 };
     vec![
@@ -275,23 +275,23 @@ fn responses() -> Vec<(&'static str, Response)> {
         ("BrokerHeartbeat/compares_logs", Response::BrokerHeartbeat(compares_logs)),
         ("CreateTopics", Response::CreateTopics(vec![created])),
         ("DeleteTopics", Response::DeleteTopics(vec![deleted])),
-        ("CreatePartitions", Response::CreatePartitions(vec![(text("topic"), refusal())])),
-        ("IncrementalAlterConfigs", Response::IncrementalAlterConfigs(vec![(resource(), refusal())])),
+        ("CreatePartitions", Response::CreatePartitions(vec![(text("topic"), rejection())])),
+        ("IncrementalAlterConfigs", Response::IncrementalAlterConfigs(vec![(resource(), rejection())])),
         ("ProducerIds", Response::ProducerIds { first_producer_id: 1000, count: 500 }),
         ("ElectLeaders", Response::ElectLeaders(by_partition())),
         ("AlterPartitionReassignments", Response::AlterPartitionReassignments(by_partition())),
         ("AlterPartition", Response::AlterPartition(altered)),
         ("AssignReplicasToDirs", Response::AssignReplicasToDirs(assigned)),
-        ("AlterClientQuotas", Response::AlterClientQuotas(vec![(entity(), refusal())])),
-        ("AlterUserScramCredentials", Response::AlterUserScramCredentials(vec![(text("ann"), refusal())])),
-        ("CreateAcls", Response::CreateAcls(vec![ApiError::NONE, refusal()])),
-        ("DeleteAcls", Response::DeleteAcls(vec![Ok(acls()[3..4].to_vec()), Err(refusal())])),
+        ("AlterClientQuotas", Response::AlterClientQuotas(vec![(entity(), rejection())])),
+        ("AlterUserScramCredentials", Response::AlterUserScramCredentials(vec![(text("ann"), rejection())])),
+        ("CreateAcls", Response::CreateAcls(vec![ApiError::NONE, rejection()])),
+        ("DeleteAcls", Response::DeleteAcls(vec![Ok(acls()[3..4].to_vec()), Err(rejection())])),
         ("TokenCreated", token),
         ("TokenChanged", Response::TokenChanged { expiry_ms: 1 }),
     ]
 }
 
-fn answers() -> Vec<(String, Answer)> {
+fn controller_responses() -> Vec<(String, ControllerResponse)> {
     let replica = |id| QuorumReplica {
         id,
         directory_id: DIRECTORY,
@@ -307,15 +307,15 @@ fn answers() -> Vec<(String, Answer)> {
         observers: vec![replica(4)],
         nodes: vec![(1, endpoints())],
     };
-    let decided = |(name, response)| (format!("Decided/{name}"), Answer::Decided((Ok(response), 9)));
+    let decided = |(name, response)| (format!("Decided/{name}"), ControllerResponse::Decided((Ok(response), 9)));
     let mut all: Vec<_> = responses().into_iter().map(decided).collect();
     all.extend([
-        (text("Decided/refusal"), Answer::Decided((Err(refusal()), -1))),
-        (text("Quorum"), Answer::Quorum(quorum)),
-        (text("VotersChanged"), Answer::VotersChanged(Ok(()))),
-        (text("VotersChanged/refusal"), Answer::VotersChanged(Err(refusal()))),
-        (text("Leader"), Answer::Leader(QuorumLeader { id: 1, epoch: 2, endpoints: endpoints() })),
-        (text("NoController"), Answer::NoController),
+        (text("Decided/refusal"), ControllerResponse::Decided((Err(rejection()), -1))),
+        (text("Quorum"), ControllerResponse::Quorum(quorum)),
+        (text("VotersChanged"), ControllerResponse::VotersChanged(Ok(()))),
+        (text("VotersChanged/refusal"), ControllerResponse::VotersChanged(Err(rejection()))),
+        (text("Leader"), ControllerResponse::Leader(QuorumLeader { id: 1, epoch: 2, endpoints: endpoints() })),
+        (text("NoController"), ControllerResponse::NoController),
     ]);
     all
 }
@@ -454,10 +454,11 @@ pub fn recorded() -> BTreeMap<String, Bytes> {
 /// Every sample by its name, as this build writes it.
 fn written() -> BTreeMap<String, Bytes> {
     let question = |(name, it): (String, Question)| (format!("question/{name}"), bytes_of(|to| it.encode(to).unwrap()));
-    let answer = |(name, it): (String, Answer)| (format!("answer/{name}"), bytes_of(|to| it.encode(to).unwrap()));
+    let response =
+        |(name, it): (String, ControllerResponse)| (format!("answer/{name}"), bytes_of(|to| it.encode(to).unwrap()));
     let raft = |(name, it): (String, PeerMessage)| (format!("raft/{name}"), bytes_of(|to| it.encode(to)));
     let mut all: BTreeMap<_, _> = questions().into_iter().map(question).collect();
-    all.extend(answers().into_iter().map(answer));
+    all.extend(controller_responses().into_iter().map(response));
     all.extend(raft_messages().into_iter().map(raft));
     all.extend(own_fields().map(|(name, fields)| (text(name), tagged_heartbeat(&fields))));
     all.insert(text("tag/response"), tagged_response());
@@ -504,9 +505,9 @@ fn every_message_of_the_release_is_read_as_what_it_was() {
         let FromPeer::Question(read) = request(1, format!("question/{name}")) else { panic!("{name}") };
         assert_eq!(bytes_of(|to| read.encode(to).unwrap()), bytes_of(|to| question.encode(to).unwrap()), "{name}");
     }
-    for (name, answer) in answers() {
-        let read = Answer::decode(&recorded[&format!("answer/{name}")]).unwrap();
-        assert_eq!(bytes_of(|to| read.encode(to).unwrap()), bytes_of(|to| answer.encode(to).unwrap()), "{name}");
+    for (name, response) in controller_responses() {
+        let read = ControllerResponse::decode(&recorded[&format!("answer/{name}")]).unwrap();
+        assert_eq!(bytes_of(|to| read.encode(to).unwrap()), bytes_of(|to| response.encode(to).unwrap()), "{name}");
     }
     for (name, fields) in own_fields() {
         let tag = own_tag::find(BrokerHeartbeatRequest::API_KEY, 2, Side::Request, &recorded[name]).unwrap();
@@ -539,8 +540,8 @@ fn every_kind_of_message_has_a_sample() {
         ("question", Question::decode(b"\xa1?").unwrap_err()),
         ("question/Decide", Question::decode(b"\x81\xa6Decide\xa1?").unwrap_err()),
         ("question/ChangeVoters", Question::decode(b"\x81\xacChangeVoters\xa1?").unwrap_err()),
-        ("answer", Answer::decode(b"\xa1?").unwrap_err()),
-        ("answer/Decided", Answer::decode(b"\x81\xa7Decided\x92\x81\xa2Ok\xa1?\x00").unwrap_err()),
+        ("answer", ControllerResponse::decode(b"\xa1?").unwrap_err()),
+        ("answer/Decided", ControllerResponse::decode(b"\x81\xa7Decided\x92\x81\xa2Ok\xa1?\x00").unwrap_err()),
     ];
     let written = written();
     for (within, complaint) in complaints {

@@ -2,7 +2,7 @@
 //!
 //! A node that ignored them could still serve intact data, so these tests call the code that reads each file.
 
-use super::damaged::MANIFEST;
+use super::corrupt::MANIFEST;
 use super::{Released, has_format_5, unpack_all};
 use crate::client::Client;
 use crate::fixture::{data, wait_for};

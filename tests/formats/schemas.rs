@@ -10,7 +10,7 @@ use std::path::Path;
 
 /// The file, in a node's home, that has the registry's URL.
 pub const URL_FILE: &str = "registry-url";
-const ANSWERS_FILE: &str = "answers.json";
+const RESPONSES_FILE: &str = "answers.json";
 /// The id of the schema that was deleted permanently. No schema has a higher one.
 const HIGHEST_ID: i32 = 8;
 
@@ -19,10 +19,10 @@ fn call(home: &Path, method: &str, path: &str, body: Option<&Value>) -> (u16, Va
 }
 
 pub fn ok(home: &Path, method: &str, path: &str, body: Option<&Value>) -> Value {
-    let (status, answer) = call(home, method, path, body);
+    let (status, response) = call(home, method, path, body);
     let expected = if method == "DELETE" && path.starts_with("/contexts/") { 204 } else { 200 };
-    assert_eq!(status, expected, "{method} {path}: {answer}");
-    answer
+    assert_eq!(status, expected, "{method} {path}: {response}");
+    response
 }
 
 /// Returns the schema's id.
@@ -75,8 +75,8 @@ pub fn fill(home: &Path) {
         paths.push(format!("/schemas/guids/{}", ok(home, "GET", &latest, None)["guid"].as_str().unwrap()));
         paths.push(latest);
     }
-    let answers: Map<_, _> = paths.iter().map(|path| (path.clone(), ok(home, "GET", path, None))).collect();
-    std::fs::write(home.join(ANSWERS_FILE), Value::from(answers).to_string()).unwrap();
+    let responses: Map<_, _> = paths.iter().map(|path| (path.clone(), ok(home, "GET", path, None))).collect();
+    std::fs::write(home.join(RESPONSES_FILE), Value::from(responses).to_string()).unwrap();
 }
 
 /// Adds a context with its own ids and settings, and one that was deleted. Precondition: [`fill`] has run.
@@ -108,23 +108,23 @@ pub fn fill_metadata_settings(home: &Path) {
 }
 
 fn save_responses(home: &Path, paths: &[&str]) {
-    let mut answers = answers(home);
+    let mut replies = responses(home);
     for &path in paths {
-        answers.insert(path.to_owned(), ok(home, "GET", path, None));
+        replies.insert(path.to_owned(), ok(home, "GET", path, None));
     }
-    std::fs::write(home.join(ANSWERS_FILE), Value::from(answers).to_string()).unwrap();
+    std::fs::write(home.join(RESPONSES_FILE), Value::from(replies).to_string()).unwrap();
 }
 
-fn answers(home: &Path) -> Map<String, Value> {
-    serde_json::from_slice(&std::fs::read(home.join(ANSWERS_FILE)).unwrap()).unwrap()
+fn responses(home: &Path) -> Map<String, Value> {
+    serde_json::from_slice(&std::fs::read(home.join(RESPONSES_FILE)).unwrap()).unwrap()
 }
 
 /// Checks that everything of [`fill`] is there, and that the registry still works. `round` counts the earlier calls.
 pub fn check(home: &Path, round: i32) {
     wait_for("the registry", || call(home, "GET", "/subjects", None).0 == 200);
-    let answers = answers(home);
-    assert!(answers.len() > HIGHEST_ID as usize);
-    for (path, released) in answers {
+    let replies = responses(home);
+    assert!(replies.len() > HIGHEST_ID as usize);
+    for (path, released) in replies {
         let mut today = ok(home, "GET", &path, None);
         // A later release may add fields.
         if let Some(fields) = today.as_object_mut() {

@@ -180,8 +180,8 @@ fn check_classic_and_consumer_groups(client: &mut Client) {
     let [member] = &consumer.members[..] else { panic!("{consumer:?}") };
     let assigned = &member.assignment.topic_partitions[0];
     assert_eq!((assigned.topic_name.as_str(), &assigned.partitions[..]), ("queue", &[0][..]));
-    let answer = client.call(&consumer_heartbeat(member.member_epoch), 1);
-    assert_eq!((answer.error_code, answer.member_epoch), (0, member.member_epoch));
+    let response = client.call(&consumer_heartbeat(member.member_epoch), 1);
+    assert_eq!((response.error_code, response.member_epoch), (0, member.member_epoch));
 }
 
 fn streams_heartbeat(member_epoch: i32) -> StreamsGroupHeartbeatRequest {
@@ -213,8 +213,8 @@ fn check_streams_group(client: &mut Client) {
     let task = &member.assignment.active_tasks[0];
     assert_eq!((member.process_id.as_str(), task.subtopology_id.as_str()), ("process", "0"));
     assert_eq!(task.partitions, [0]);
-    let answer = client.call(&streams_heartbeat(member.member_epoch), 0);
-    assert_eq!((answer.error_code, answer.member_epoch), (0, member.member_epoch));
+    let response = client.call(&streams_heartbeat(member.member_epoch), 0);
+    assert_eq!((response.error_code, response.member_epoch), (0, member.member_epoch));
 }
 
 fn share_heartbeat(epoch: i32) -> ShareGroupHeartbeatRequest {
@@ -243,11 +243,11 @@ fn acquire(client: &mut Client, topic_id: Uuid, share_session_epoch: i32) -> Vec
 
 /// Returns the id of the topic that the member is assigned.
 pub fn join_share_group(client: &mut Client) -> Uuid {
-    let mut answer = client.call(&share_heartbeat(0).with_subscribed_topic_names(Some(vec![name("queue")])), 1);
+    let mut response = client.call(&share_heartbeat(0).with_subscribed_topic_names(Some(vec![name("queue")])), 1);
     let mut topic_id = None;
     wait_for("an assignment", || {
-        topic_id = answer.assignment.as_ref().and_then(|it| Some(it.topic_partitions.first()?.topic_id));
-        answer = client.call(&share_heartbeat(answer.member_epoch), 1);
+        topic_id = response.assignment.as_ref().and_then(|it| Some(it.topic_partitions.first()?.topic_id));
+        response = client.call(&share_heartbeat(response.member_epoch), 1);
         topic_id.is_some()
     });
     topic_id.unwrap()
@@ -285,8 +285,8 @@ fn check_share_group(client: &mut Client) {
     let share =
         client.call(&ShareGroupDescribeRequest::default().with_group_ids(vec![group("share")]), 1).groups.remove(0);
     let [member] = &share.members[..] else { panic!("{share:?}") };
-    let answer = client.call(&share_heartbeat(member.member_epoch), 1);
-    assert_eq!((answer.error_code, answer.member_epoch), (0, member.member_epoch));
+    let response = client.call(&share_heartbeat(member.member_epoch), 1);
+    assert_eq!((response.error_code, response.member_epoch), (0, member.member_epoch));
     check_unacknowledged(client, member.assignment.topic_partitions[0].topic_id);
 }
 

@@ -4,7 +4,7 @@
 use super::{KEPT, TIME, delete_records};
 use crate::client::Client;
 use crate::fixture::*;
-use crate::transactions::{ABORT, COMMIT, PATIENT, Producer};
+use crate::transactions::{ABORT, COMMIT, LONG_BACKOFF, Producer};
 use std::net::SocketAddr;
 use std::path::Path;
 
@@ -26,7 +26,7 @@ pub fn settings(home: &Path) -> Vec<String> {
         "log.initial.task.delay.ms=0",
         "rlmm.config.remote.log.metadata.topic.num.partitions=2",
         "transaction.state.log.num.partitions=1",
-        PATIENT,
+        LONG_BACKOFF,
     ];
     all.map(str::to_owned).into()
 }

@@ -52,7 +52,7 @@ fn recorded_batches_get_apache_kafkas_codes_and_the_logs_stay_readable() {
     let mut node = Node::start(&[]);
     let mut client = Client::connect(node.address);
     let mut ends: BTreeMap<String, i64> = BTreeMap::new();
-    let (mut taken, mut refused) = (0, 0);
+    let (mut taken, mut rejected) = (0, 0);
     for line in GOLDEN.lines() {
         let fields: Vec<&str> = line.splitn(9, '|').collect();
         let [case, version, compacted, timestamps, before, after, codec, bytes, verdict] = fields[..] else {
@@ -110,10 +110,10 @@ fn recorded_batches_get_apache_kafkas_codes_and_the_logs_stay_readable() {
                 *end += count;
             }
         } else {
-            refused += 1;
+            rejected += 1;
         }
     }
-    assert!(taken > 80 && refused > 200, "{taken} taken, {refused} refused");
+    assert!(taken > 80 && rejected > 200, "{taken} taken, {rejected} refused");
     for (topic, end) in &ends {
         assert_readable(&mut client, topic, *end);
     }
@@ -290,8 +290,8 @@ fn inconsistent_records_are_rejected_in_every_codec() {
             let response = produce(&mut client, "t", around(id as i16, count, &packed));
             // Kafka does not look at the length of a compressed record.
             let is_taken = response.error_code == 0 && case == "record length of -1" && id > 0;
-            let is_refused = [87, -1].contains(&response.error_code);
-            assert!(is_refused || is_taken, "{case} in {codec:?}: {}", response.error_code);
+            let is_rejected = [87, -1].contains(&response.error_code);
+            assert!(is_rejected || is_taken, "{case} in {codec:?}: {}", response.error_code);
         }
     }
     // Offset deltas that do not count from 0: accepted uncompressed, rejected compressed, as Kafka does.
@@ -319,11 +319,11 @@ fn compressed_garbage_and_truncated_streams_are_rejected() {
     for (id, codec) in
         [(1, Compression::Gzip(6)), (2, Compression::Snappy), (3, Compression::Lz4(9)), (4, Compression::Zstd(3))]
     {
-        let whole = build(|b| {
+        let intact = build(|b| {
             b.compression(codec);
             b.append_kv(now_ms(), Some(b"k"), Some(text.as_bytes()));
         });
-        let payload = &whole[RECORD_BATCH_OVERHEAD..];
+        let payload = &intact[RECORD_BATCH_OVERHEAD..];
         for end in (0..payload.len()).step_by(size(7, 1)) {
             let code = produce(&mut client, "t", around(id, 1, &payload[..end])).error_code;
             // Kafka does not read past the last record, so the end of a stream may be missing.
@@ -333,10 +333,10 @@ fn compressed_garbage_and_truncated_streams_are_rejected() {
             );
         }
         for _ in 0..size(100, 3000) {
-            let mut damaged = payload.to_vec();
-            let at = rng.below(damaged.len() as u64) as usize;
-            damaged[at] ^= 1 << rng.below(8);
-            let code = produce(&mut client, "t", around(id, 1, &damaged)).error_code;
+            let mut corrupt = payload.to_vec();
+            let at = rng.below(corrupt.len() as u64) as usize;
+            corrupt[at] ^= 1 << rng.below(8);
+            let code = produce(&mut client, "t", around(id, 1, &corrupt)).error_code;
             assert!([0, -1, 87, 10].contains(&code), "codec {id} damaged at {at}: {code}");
         }
     }
@@ -530,13 +530,13 @@ fn a_randomly_corrupted_batch_is_rejected_or_the_log_stays_readable() {
         [Compression::None, Compression::Gzip(6), Compression::Snappy, Compression::Lz4(9), Compression::Zstd(3)];
     let mut end = 0;
     for _ in 0..size(1500, 50_000) {
-        let whole = build(|b| {
+        let intact = build(|b| {
             b.compression(codecs[rng.below(5) as usize]);
             for _ in 0..1 + rng.below(5) {
                 b.append_kv(now_ms(), Some(b"key"), Some(b"some value"));
             }
         });
-        let damaged = edited(&whole, |bytes| {
+        let corrupt = edited(&intact, |bytes| {
             for _ in 0..1 + rng.below(3) {
                 let at = rng.below(bytes.len() as u64) as usize;
                 bytes[at] = match rng.below(3) {
@@ -546,7 +546,7 @@ fn a_randomly_corrupted_batch_is_rejected_or_the_log_stays_readable() {
                 };
             }
         });
-        let response = produce(&mut client, "t", damaged);
+        let response = produce(&mut client, "t", corrupt);
         if response.error_code == 0 && response.base_offset == end {
             let mut last = BytesMut::new();
             last.put_slice(&fetch(&mut client, "t", end).records.unwrap());

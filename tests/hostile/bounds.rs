@@ -28,7 +28,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 /// The memory that a response may use, however much other responses hold.
-const ROOM_MIN: usize = 1 << 20;
+const MEMORY_MIN: usize = 1 << 20;
 
 static PANICS: AtomicUsize = AtomicUsize::new(0);
 
@@ -123,9 +123,9 @@ fn produce_frame(id: i32, value_bytes: usize, acks: i16) -> Bytes {
 
 /// The base offset in the response to request `id`.
 fn produced(stream: &mut TcpStream, id: i32) -> i64 {
-    let mut answer = receive(stream).expect("an answer");
-    assert_eq!((answer.get_i32(), answer.get_u8()), (id, 0), "answers come in order");
-    let response = ProduceResponse::decode(&mut answer, 9).unwrap();
+    let mut reply = receive(stream).expect("an answer");
+    assert_eq!((reply.get_i32(), reply.get_u8()), (id, 0), "answers come in order");
+    let response = ProduceResponse::decode(&mut reply, 9).unwrap();
     let partition = &response.responses[0].partition_responses[0];
     assert_eq!(partition.error_code, 0);
     partition.base_offset
@@ -283,7 +283,7 @@ fn a_frame_gets_its_memory_at_once_only_after_one_of_half_its_size() {
 }
 
 #[test]
-fn a_large_frame_is_answered_wherever_its_sender_pauses() {
+fn a_large_frame_gets_a_response_wherever_its_sender_pauses() {
     let f = Fixture::new(&[]);
     let budget = Arc::clone(&f.node().budget);
     let mut stream = connect(f.address());
@@ -327,9 +327,9 @@ fn waiting_requests_do_not_hold_their_large_frames() {
     assert_eq!(settled(|| f.node().budget.used()), 0);
     assert_eq!(produce(&mut f.broker.connect(), "t", batch(&["v"])).error_code, 0);
     for (id, mut stream) in streams.into_iter().enumerate() {
-        let mut answer = receive(&mut stream).expect("an answer");
-        assert_eq!((answer.get_i32(), answer.get_u8()), (id as i32, 0));
-        let response = FetchResponse::decode(&mut answer, 12).unwrap();
+        let mut reply = receive(&mut stream).expect("an answer");
+        assert_eq!((reply.get_i32(), reply.get_u8()), (id as i32, 0));
+        let response = FetchResponse::decode(&mut reply, 12).unwrap();
         assert_eq!(values(response.responses[0].partitions[0].records.as_ref().unwrap()), [(0, "v".to_owned())]);
     }
     f.finish();
@@ -361,9 +361,9 @@ fn a_peer_that_never_reads_is_read_no_further_and_costs_little() {
     probe(f.address());
     for mut stream in streams {
         for id in 0..EACH {
-            let mut answer = receive(&mut stream).expect("an answer");
-            assert_eq!((answer.get_i32(), answer.get_u8()), (id, 0));
-            let response = FetchResponse::decode(&mut answer, 12).unwrap();
+            let mut reply = receive(&mut stream).expect("an answer");
+            assert_eq!((reply.get_i32(), reply.get_u8()), (id, 0));
+            let response = FetchResponse::decode(&mut reply, 12).unwrap();
             let records = response.responses[0].partitions[0].records.clone().unwrap();
             assert!(records.len() > 20_000_000, "{}", records.len());
             let read = values(&records);
@@ -446,7 +446,7 @@ fn a_large_response_waits_for_memory() {
     let before = budget.outgoing();
     let mut reader = f.broker.connect();
     reader.send(&describe(4), 5);
-    wait_for("as much as there is room for", || budget.outgoing() >= before + ROOM_MIN);
+    wait_for("as much as there is room for", || budget.outgoing() >= before + MEMORY_MIN);
     drop(idlers);
     let response = reader.receive::<DescribeGroupsRequest>(5);
     assert_eq!(response.groups.iter().map(|group| group.error_code).collect::<Vec<_>>(), [0; 4]);
@@ -459,12 +459,12 @@ fn describe_producers_rejects_partitions_that_exceed_its_memory() {
     let mut client = f.broker.connect();
     (0..100).for_each(|id| assert_eq!(produce(&mut client, "t", sequenced(id, 0, 0, 1)).error_code, 0));
     let topic = TopicRequest::default().with_name(name("t")).with_partition_indexes(vec![0; 4000]);
-    let told =
+    let returned =
         client.call(&DescribeProducersRequest::default().with_topics(vec![topic]), 0).topics.remove(0).partitions;
-    let answered = told.iter().take_while(|it| (it.error_code, it.active_producers.len()) == (0, 100)).count();
-    assert!((100..1000).contains(&answered), "{answered}");
-    assert!(told[answered..].iter().all(|it| (it.error_code, it.active_producers.len()) == (42, 0)));
-    assert_eq!(told.len(), 4000);
+    let results = returned.iter().take_while(|it| (it.error_code, it.active_producers.len()) == (0, 100)).count();
+    assert!((100..1000).contains(&results), "{results}");
+    assert!(returned[results..].iter().all(|it| (it.error_code, it.active_producers.len()) == (42, 0)));
+    assert_eq!(returned.len(), 4000);
     f.finish();
 }
 

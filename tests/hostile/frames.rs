@@ -148,7 +148,7 @@ fn thousands_of_connections_that_announce_much_and_send_little_cost_little() {
 }
 
 #[test]
-fn parts_of_large_frames_above_the_budget_wait_and_all_are_answered_in_the_end() {
+fn parts_of_large_frames_above_the_budget_wait_and_all_get_a_response_in_the_end() {
     let mut node = Node::start(&[]);
     // ApiVersions v3 with one unknown tag of 1 MiB: legal, large and cheap.
     let mut body = BytesMut::from(&[2, b'a', 2, b'b', 1, 99][..]);
@@ -158,18 +158,18 @@ fn parts_of_large_frames_above_the_budget_wait_and_all_are_answered_in_the_end()
     let part = request.len() * 3 / 4;
     // The clients try to send 40 x 0.75 MiB, far above the node's 8 MiB budget, so their writes block.
     let (begun, has_begun) = std::sync::mpsc::channel();
-    let go_on = Arc::new(RwLock::new(()));
-    let held = go_on.write().unwrap();
+    let resume = Arc::new(RwLock::new(()));
+    let held = resume.write().unwrap();
     let writers: Vec<_> = (0..40)
         .map(|_| {
             let (request, address) = (request.clone(), node.address);
-            let (begun, go_on) = (begun.clone(), Arc::clone(&go_on));
+            let (begun, resume) = (begun.clone(), Arc::clone(&resume));
             std::thread::spawn(move || {
                 let mut stream = connect(address);
                 stream.write_all(&request[..100_000]).unwrap();
                 begun.send(()).unwrap();
                 stream.write_all(&request[100_000..part]).unwrap();
-                drop(go_on.read().unwrap());
+                drop(resume.read().unwrap());
                 stream.write_all(&request[part..]).unwrap();
                 receive(&mut stream).is_some()
             })
@@ -206,15 +206,15 @@ fn tags_in_any_number_order_and_repetition() {
         }
         attacker.ask(18, 3, &body)
     };
-    let answered = |outcome: Outcome| matches!(outcome, Outcome::Answered(_));
-    assert!(answered(with_tags(&mut (0..100), 100)));
-    assert!(answered(with_tags(&mut (0..100).rev(), 100)), "unsorted");
-    assert!(answered(with_tags(&mut std::iter::repeat_n(7, 1000), 1000)), "repeated");
-    assert!(answered(with_tags(&mut (0..12_000), 12_000)));
+    let responded = |outcome: Outcome| matches!(outcome, Outcome::Responded(_));
+    assert!(responded(with_tags(&mut (0..100), 100)));
+    assert!(responded(with_tags(&mut (0..100).rev(), 100)), "unsorted");
+    assert!(responded(with_tags(&mut std::iter::repeat_n(7, 1000), 1000)), "repeated");
+    assert!(responded(with_tags(&mut (0..12_000), 12_000)));
     // Decoding a million tags may exceed this node's memory limit, so it may close the connection.
     for distinct in [1_000_000, 1] {
         let outcome = with_tags(&mut (0..1_000_000).map(|tag| tag % distinct), 1_000_000);
-        assert!(answered(outcome.clone()) || outcome == Outcome::Closed);
+        assert!(responded(outcome.clone()) || outcome == Outcome::Closed);
     }
     node.check("tags");
     // Tags in the header are skipped without being stored, so a million are accepted.
@@ -228,7 +228,7 @@ fn tags_in_any_number_order_and_repetition() {
     let len = bytes.len() as i32 - 4;
     bytes[..4].copy_from_slice(&len.to_be_bytes());
     let bytes = [&bytes[..], &frame(18, 0, 2, &[])].concat();
-    assert!(answered(attacker.outcome(&bytes, 1)), "a million tags in the header");
+    assert!(responded(attacker.outcome(&bytes, 1)), "a million tags in the header");
     node.check("a million tags");
     node.stop();
 }
@@ -236,7 +236,7 @@ fn tags_in_any_number_order_and_repetition() {
 /// The Linux release keeps free pages for a second, so its peak here depends on how many requests fit into one. It
 /// must meet the usual bound without those pages, and a looser one with them, as users run it.
 #[test]
-fn millions_of_empty_elements_are_answered_or_closed_within_memory() {
+fn millions_of_empty_elements_are_served_or_closed_within_memory() {
     let settings = ["auto.create.topics.enable=false"];
     send_empty_elements(Node::start_with_env(&settings, &[("MIMALLOC_PURGE_DELAY", "0")]));
     if std::env::var_os("OTTLA_BIN").is_some() {
@@ -249,7 +249,7 @@ fn millions_of_empty_elements_are_answered_or_closed_within_memory() {
 /// For every API: as many elements of each array as fit in a frame, each as small as can be.
 fn send_empty_elements(mut node: Node) {
     let mut attacker = Attacker::new(node.address);
-    let (mut answered, mut closed) = (0, 0);
+    let (mut responded, mut closed) = (0, 0);
     for api in APIS.iter().filter(|api| api.is_served_on(Listener::Broker)) {
         // One version of each encoding.
         let classic = (api.min..=api.max).rev().find(|v| !is_flexible(api.key, *v));
@@ -284,7 +284,7 @@ fn send_empty_elements(mut node: Node) {
                     let started = Instant::now();
                     match attacker.ask(api.key, version, &body) {
                         Outcome::Closed => closed += 1,
-                        _ => answered += 1,
+                        _ => responded += 1,
                     }
                     let name = format!("{} v{version}: {count} elements at {}", api.name, field.offset);
                     println!("{name}: {:?}, peak {:?} KiB", started.elapsed(), node.peak_kib());
@@ -293,8 +293,8 @@ fn send_empty_elements(mut node: Node) {
             }
         }
     }
-    println!("{answered} answered, {closed} closed");
-    assert!(answered > 40 && closed > 40, "{answered} answered, {closed} closed");
+    println!("{responded} answered, {closed} closed");
+    assert!(responded > 40 && closed > 40, "{responded} answered, {closed} closed");
     node.stop();
 }
 
@@ -329,11 +329,11 @@ fn a_hundred_thousand_partitions_in_one_request() {
     let partitions = (0..MANY).map(|i| PartitionProduceData::default().with_index(i)).collect();
     let topic = TopicProduceData::default().with_name(name("t")).with_partition_data(partitions);
     let produce = ProduceRequest::default().with_acks(1).with_timeout_ms(1000).with_topic_data(vec![topic]);
-    let Outcome::Answered(mut answer) = ask(&mut node, "Produce", 0, 9, &encoded(&produce, 9)) else {
+    let Outcome::Responded(mut reply) = ask(&mut node, "Produce", 0, 9, &encoded(&produce, 9)) else {
         panic!("Produce is not answered")
     };
-    let _ = answer.split_to(5);
-    let response = ProduceResponse::decode(&mut answer, 9).unwrap();
+    let _ = reply.split_to(5);
+    let response = ProduceResponse::decode(&mut reply, 9).unwrap();
     let partitions = &response.responses[0].partition_responses;
     assert_eq!(partitions.len(), MANY as usize);
     assert_eq!((partitions[0].error_code, partitions[1].error_code), (87, 3), "no batch; unknown partition");
@@ -346,14 +346,14 @@ fn a_hundred_thousand_partitions_in_one_request() {
         // Only sessions accumulate.
         for _ in 0..size(if session_epoch == 0 { 3 } else { 1 }, 20) {
             let outcome = ask(&mut node, what, 1, version, &body);
-            assert!(matches!(outcome, Outcome::Answered(_)), "{what}");
+            assert!(matches!(outcome, Outcome::Responded(_)), "{what}");
         }
     }
 
     let topics = |n: i32| (0..n).map(|i| MetadataRequestTopic::default().with_name(Some(name(&format!("no-{i}")))));
     let metadata = MetadataRequest::default().with_topics(Some(topics(MANY / 2).collect()));
     let outcome = ask(&mut node, "Metadata", 3, 12, &encoded(&metadata, 12));
-    assert!(matches!(outcome, Outcome::Answered(_) | Outcome::Closed));
+    assert!(matches!(outcome, Outcome::Responded(_) | Outcome::Closed));
     // A topic that is requested many times appears once in the response.
     let same = (0..MANY / 2).map(|_| MetadataRequestTopic::default().with_name(Some(name("t")))).collect();
     let metadata = MetadataRequest::default().with_topics(Some(same));
@@ -361,11 +361,11 @@ fn a_hundred_thousand_partitions_in_one_request() {
 
     let topic = CreatableTopic::default().with_name(name("wide")).with_num_partitions(MANY).with_replication_factor(1);
     let create = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(1000);
-    let Outcome::Answered(mut answer) = ask(&mut node, "CreateTopics", 19, 7, &encoded(&create, 7)) else {
+    let Outcome::Responded(mut reply) = ask(&mut node, "CreateTopics", 19, 7, &encoded(&create, 7)) else {
         panic!("CreateTopics is not answered")
     };
-    let _ = answer.split_to(5);
-    let response = CreateTopicsResponse::decode(&mut answer, 7).unwrap();
+    let _ = reply.split_to(5);
+    let response = CreateTopicsResponse::decode(&mut reply, 7).unwrap();
     assert_ne!(response.topics[0].error_code, 0, "more partitions than one request may create");
 
     let lists = (0..MANY).map(|i| (i, -1)).collect::<Vec<_>>();

@@ -55,7 +55,7 @@ fn uvarint(mut n: u32) -> Vec<u8> {
 #[derive(Debug, Default)]
 struct Outcomes {
     closed: usize,
-    answered: usize,
+    responded: usize,
     silent: usize,
 }
 
@@ -79,7 +79,7 @@ fn lie_about(attacker: &mut Attacker, api: &Api, version: i16, seeds: usize, out
                 let what = || format!("{api:?} v{version}: {field:?} says {lie:02x?} in {body:02x?}: {outcome:?}");
                 match (audit_request(api.key, version, &bad), &outcome) {
                     (_, Outcome::Closed) => outcomes.closed += 1,
-                    (Ok(_), Outcome::Answered(_)) => outcomes.answered += 1,
+                    (Ok(_), Outcome::Responded(_)) => outcomes.responded += 1,
                     // A successful Produce with acks=0 gets no response.
                     (Ok(_), Outcome::Silent) if api.key == 0 => outcomes.silent += 1,
                     _ => panic!("{}", what()),
@@ -92,7 +92,7 @@ fn lie_about(attacker: &mut Attacker, api: &Api, version: i16, seeds: usize, out
 }
 
 #[test]
-fn every_length_that_lies_is_refused_or_answered_and_the_node_serves_on() {
+fn every_length_that_lies_is_rejected_or_gets_a_response_and_the_node_serves_on() {
     let mut node = Node::start(&[]);
     let mut attacker = Attacker::new(node.address);
     let mut outcomes = Outcomes::default();
@@ -103,7 +103,7 @@ fn every_length_that_lies_is_refused_or_answered_and_the_node_serves_on() {
         }
     }
     println!("{outcomes:?}");
-    assert!(outcomes.closed > size(8_000, 40_000) && outcomes.answered > size(1_000, 5_000), "{outcomes:?}");
+    assert!(outcomes.closed > size(8_000, 40_000) && outcomes.responded > size(1_000, 5_000), "{outcomes:?}");
     node.stop();
 }
 
@@ -117,7 +117,7 @@ fn the_controller_listener_survives_invalid_lengths() {
             lie_about(&mut attacker, api, version, size(2, 100), &mut outcomes);
         }
     }
-    assert!(outcomes.closed > 2_000 && outcomes.answered > 200, "{outcomes:?}");
+    assert!(outcomes.closed > 2_000 && outcomes.responded > 200, "{outcomes:?}");
     super::probe(broker.address);
 }
 
@@ -133,10 +133,10 @@ fn a_truncated_body_closes_the_connection_and_trailing_bytes_are_ignored() {
                 let outcome = attacker.ask(api.key, version, &body[..end]);
                 assert_eq!(outcome, Outcome::Closed, "{} v{version} cut at {end}: {body:02x?}", api.name);
             }
-            let whole = attacker.ask(api.key, version, &body);
+            let intact = attacker.ask(api.key, version, &body);
             let longer = attacker.ask(api.key, version, &[&body[..], &[0xff; 100]].concat());
             assert_eq!(
-                std::mem::discriminant(&whole),
+                std::mem::discriminant(&intact),
                 std::mem::discriminant(&longer),
                 "{} v{version}: {body:02x?}",
                 api.name
@@ -160,7 +160,7 @@ fn invalid_lengths_in_headers_do_no_harm() {
     // Metadata v1 and v12; an empty list of topics.
     let classic = |length: i16| [&[0, 3, 0, 1, 0, 0, 0, 1][..], &length.to_be_bytes()].concat();
     for length in [-2, -1, i16::MIN] {
-        assert!(matches!(ask(&classic(length), &[0; 4]), Outcome::Answered(_)), "{length} is null");
+        assert!(matches!(ask(&classic(length), &[0; 4]), Outcome::Responded(_)), "{length} is null");
     }
     for length in [1, 4, 5, i16::MAX] {
         assert_eq!(ask(&classic(length), &[0; 4]), Outcome::Closed, "client id of {length}");
@@ -181,7 +181,7 @@ fn invalid_lengths_in_headers_do_no_harm() {
         (vec![1, 9, 0xff, 0xff, 0xff, 0xff, 0x7f], false),
     ] {
         let outcome = ask(&[&v12[..], &tags].concat(), &body);
-        assert_eq!(matches!(outcome, Outcome::Answered(_)), is_read, "{tags:02x?}: {outcome:?}");
+        assert_eq!(matches!(outcome, Outcome::Responded(_)), is_read, "{tags:02x?}: {outcome:?}");
     }
     node.check("headers");
     node.stop();

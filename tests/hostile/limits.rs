@@ -10,7 +10,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-fn is_answered(stream: &mut TcpStream) -> bool {
+fn gets_response(stream: &mut TcpStream) -> bool {
     stream.write_all(&frame(18, 0, 1, &[])).is_ok() && receive(stream).is_some()
 }
 
@@ -19,15 +19,15 @@ fn above_max_connections_the_next_waits_until_one_is_closed() {
     // The limit leaves one connection for `node.check`.
     let mut node = Node::start(&["max.connections=6"]);
     let mut open: Vec<TcpStream> = (0..5).map(|_| connect(node.address)).collect();
-    assert!(open.iter_mut().all(is_answered));
+    assert!(open.iter_mut().all(gets_response));
     node.check("five connections");
     let mut sixth = connect(node.address);
-    assert!(is_answered(&mut sixth));
+    assert!(gets_response(&mut sixth));
     let mut seventh = connect(node.address);
     seventh.write_all(&frame(18, 0, 1, &[])).unwrap();
     seventh.set_read_timeout(Some(Duration::from_millis(200))).unwrap();
     assert!(seventh.read(&mut [0]).is_err(), "a seventh connection is served");
-    assert!(open.iter_mut().all(is_answered), "the open connections are still served");
+    assert!(open.iter_mut().all(gets_response), "the open connections are still served");
     drop(open.pop());
     seventh.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
     assert!(receive(&mut seventh).is_some(), "the seventh connection is served once a slot is free");
@@ -54,7 +54,7 @@ fn above_max_connections_per_ip_the_next_is_closed() {
         // Slots become free when the node notices that their connections are closed.
         wait_for("three slots", || {
             let mut stream = connect(node.address);
-            if is_answered(&mut stream) {
+            if gets_response(&mut stream) {
                 open.push(stream);
             }
             open.len() == 3
@@ -62,7 +62,7 @@ fn above_max_connections_per_ip_the_next_is_closed() {
         for _ in 0..5 {
             assert!(is_closed(&mut connect(node.address)), "a fourth connection");
         }
-        assert!(open.iter_mut().all(is_answered));
+        assert!(open.iter_mut().all(gets_response));
     }
     node.check("connections of one address");
     node.stop();
@@ -107,7 +107,7 @@ fn a_connection_that_moves_no_byte_is_closed_whatever_it_waits_for() {
     let dripped = frame(18, 0, 1, &[]);
     for byte in dripped.iter() {
         drip.write_all(&[*byte]).unwrap();
-        assert!(is_answered(&mut busy));
+        assert!(gets_response(&mut busy));
         std::thread::sleep(Duration::from_millis(4500 / dripped.len() as u64));
     }
     assert!(receive(&mut drip).is_some(), "a slow request is answered");

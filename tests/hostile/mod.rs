@@ -35,7 +35,7 @@ enum Outcome {
     /// The connection was closed.
     Closed,
     /// A response with the request's correlation id, without its size.
-    Answered(Bytes),
+    Responded(Bytes),
     /// This request got no response, but the next one did.
     Silent,
 }
@@ -68,20 +68,20 @@ impl Attacker {
         };
         // The node may close the connection during the write, so only the read decides the outcome.
         let _ = stream.write_all(bytes);
-        let mut answer = None;
+        let mut reply = None;
         loop {
             let Some(response) = receive(&mut stream) else {
-                assert_eq!(answer, None, "a response and then a closed connection");
+                assert_eq!(reply, None, "a response and then a closed connection");
                 return Outcome::Closed;
             };
             match response.first_chunk().map(|id| i32::from_be_bytes(*id)) {
-                Some(found) if found == id => answer = Some(response),
+                Some(found) if found == id => reply = Some(response),
                 Some(found) if found == id + 1 => break,
                 found => panic!("response {found:?} to request {id}"),
             }
         }
         self.stream = Some(stream);
-        answer.map_or(Outcome::Silent, Outcome::Answered)
+        reply.map_or(Outcome::Silent, Outcome::Responded)
     }
 }
 
@@ -119,6 +119,6 @@ fn is_closed(stream: &mut TcpStream) -> bool {
 fn probe(address: SocketAddr) {
     let mut stream = connect(address);
     stream.write_all(&frame(18, 0, 99, &[])).unwrap();
-    let answer = receive(&mut stream).expect("an answer to ApiVersions");
-    assert_eq!(answer[..6], [0, 0, 0, 99, 0, 0]);
+    let response = receive(&mut stream).expect("an answer to ApiVersions");
+    assert_eq!(response[..6], [0, 0, 0, 99, 0, 0]);
 }

@@ -73,8 +73,8 @@ fn logins_are_counted_by_listener() {
 fn a_failed_login_closes_the_connection_despite_pipelined_requests() {
     with_guarded(&[], |broker, _| {
         let mut client = broker.connect();
-        let refused = handshake(&mut client, "GSSAPI", 1);
-        assert_eq!((refused.error_code, refused.mechanisms.len(), client.is_closed()), (33, 3, true));
+        let rejected = handshake(&mut client, "GSSAPI", 1);
+        assert_eq!((rejected.error_code, rejected.mechanisms.len(), client.is_closed()), (33, 3, true));
         let mut client = broker.connect();
         handshake(&mut client, "PLAIN", 1);
         let try_with = |password: &str| {
@@ -124,11 +124,11 @@ fn a_session_ends_unless_the_same_user_logs_in_again_in_the_same_way() {
         assert!(!is_served(late));
         assert_eq!(plain(again, "alice").session_lifetime_ms, 3_600_000);
         assert!(is_served(again));
-        let refused = plain(other_user, "admin");
-        assert!(refused.error_message.unwrap().starts_with("Cannot change principals") && other_user.is_closed());
-        let refused = log_in(other_way, "OAUTHBEARER", "unsecuredLoginStringClaim_sub=alice");
+        let rejected = plain(other_user, "admin");
+        assert!(rejected.error_message.unwrap().starts_with("Cannot change principals") && other_user.is_closed());
+        let rejected = log_in(other_way, "OAUTHBEARER", "unsecuredLoginStringClaim_sub=alice");
         assert!(
-            refused.error_message.unwrap().contains("not supported for re-authentication") && other_way.is_closed()
+            rejected.error_message.unwrap().contains("not supported for re-authentication") && other_way.is_closed()
         );
     });
 }

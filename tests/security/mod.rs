@@ -59,15 +59,15 @@ pub fn log_in(client: &mut Client, mechanism: &str, options: &str) -> SaslAuthen
         [("sasl.mechanism".into(), mechanism.into()), ("sasl.jaas.config".into(), jaas)].into(),
         JavaOptions::default(),
     );
-    let (mut attempt, mut answer) =
+    let (mut attempt, mut response) =
         (sasl::Client::new(&keys, "sasl.mechanism").unwrap().begin(), SaslAuthenticateResponse::default());
     assert_eq!(handshake(client, mechanism, 1).error_code, 0);
-    while answer.error_code == 0
-        && let Some(message) = attempt.step(&answer.auth_bytes, now_ms()).unwrap()
+    while response.error_code == 0
+        && let Some(message) = attempt.step(&response.auth_bytes, now_ms()).unwrap()
     {
-        answer = authenticate(client, message);
+        response = authenticate(client, message);
     }
-    answer
+    response
 }
 
 fn plain(client: &mut Client, user: &str) -> SaslAuthenticateResponse {

@@ -35,8 +35,8 @@ impl Provider {
         stream
     }
 
-    fn answer(&self, status: u16, body: &str) -> String {
-        answer(self.accept(), status, body)
+    fn respond(&self, status: u16, body: &str) -> String {
+        respond(self.accept(), status, body)
     }
 
     fn client(&self, scope: &str) -> sasl::Client {
@@ -54,7 +54,7 @@ impl Provider {
 }
 
 /// Responds to one HTTP request, and returns the request. The response ends when the connection closes.
-fn answer(stream: impl Read + Write, status: u16, body: &str) -> String {
+fn respond(stream: impl Read + Write, status: u16, body: &str) -> String {
     let (mut stream, mut request) = (BufReader::new(stream), String::new());
     while !request.ends_with("\r\n\r\n") {
         assert!(stream.read_line(&mut request).unwrap() > 0);
@@ -84,8 +84,8 @@ fn message(client: &sasl::Client, wall_ms: i64) -> Result<String, String> {
 fn a_token_is_asked_for_as_kafka_asks_and_again_when_the_provider_is_busy() {
     let (provider, token) = (Provider::new(), token(now_ms() + 3_600_000));
     let client = provider.client("api%3A%2F%2Fkafka+read");
-    provider.answer(503, "");
-    let request = provider.answer(200, &format!(r#"{{"id_token":"{token}"}}"#));
+    provider.respond(503, "");
+    let request = provider.respond(200, &format!(r#"{{"id_token":"{token}"}}"#));
     assert!(request.contains("user-agent: ottla/") && request.contains("authorization: Basic YTpi\r\n"), "{request}");
     assert!(request.ends_with("\r\n\r\ngrant_type=client_credentials&scope=api%3A%2F%2Fkafka+read"), "{request}");
     assert!(message(&client, now_ms()).unwrap().contains(&token));
@@ -97,7 +97,7 @@ fn a_rejection_reports_the_providers_reason_and_a_redirect_is_a_rejection() {
     for (status, body, why) in [(401, reason, "401: invalid_client: It has expired"), (302, "", "status 302")] {
         let provider = Provider::new();
         let client = provider.client("");
-        provider.answer(status, body);
+        provider.respond(status, body);
         let error = message(&client, now_ms()).unwrap_err();
         assert!(error.ends_with(why), "{error}");
     }
@@ -107,7 +107,7 @@ fn a_rejection_reports_the_providers_reason_and_a_redirect_is_a_rejection() {
 fn the_last_token_is_used_until_it_expires_while_the_provider_hangs_or_fails() {
     let (provider, end_ms) = (Provider::new(), (now_ms() / 1000 + 3600) * 1000);
     let (client, first, second) = (provider.client(""), token(end_ms), token(end_ms + 3_600_000));
-    provider.answer(200, &format!(r#"{{"access_token":"{first}"}}"#));
+    provider.respond(200, &format!(r#"{{"access_token":"{first}"}}"#));
     assert!(message(&client, now_ms()).unwrap().contains(&first));
 
     let mut hanging = None;
@@ -117,12 +117,12 @@ fn the_last_token_is_used_until_it_expires_while_the_provider_hangs_or_fails() {
         hanging.is_some()
     });
     assert!(client.is_ready(end_ms - 1) && message(&client, end_ms - 1).unwrap().contains(&first));
-    answer(hanging.unwrap().0, 401, "");
+    respond(hanging.unwrap().0, 401, "");
     assert!(message(&client, end_ms).unwrap_err().contains("401"));
     assert!(message(&client, end_ms - 1).unwrap().contains(&first));
 
     // The client retries in the background, without waiting for a login.
-    provider.answer(200, &format!(r#"{{"access_token":"{second}"}}"#));
+    provider.respond(200, &format!(r#"{{"access_token":"{second}"}}"#));
     wait_for("the new token", || message(&client, end_ms).is_ok_and(|message| message.contains(&second)));
 }
 
@@ -131,8 +131,8 @@ fn a_token_is_renewed_without_a_login() {
     let provider = Provider::new();
     let (client, second) = (provider.client(""), token(now_ms() + 3_600_000));
     let (stream, begun_ms) = (provider.accept(), now_ms());
-    answer(stream, 200, &format!(r#"{{"access_token":"{}"}}"#, token(begun_ms + 10_000)));
-    provider.answer(200, &format!(r#"{{"access_token":"{second}"}}"#));
+    respond(stream, 200, &format!(r#"{{"access_token":"{}"}}"#, token(begun_ms + 10_000)));
+    provider.respond(200, &format!(r#"{{"access_token":"{second}"}}"#));
     wait_for("the new token", || message(&client, begun_ms).unwrap().contains(&second));
 }
 
@@ -164,7 +164,7 @@ fn keys_are_read_over_https_that_ends_without_close_notify_and_are_kept_when_ano
     let first = std::thread::scope(|scope| {
         let made = scope.spawn(|| sasl::Server::new(&listener("alice")));
         let session = rustls::ServerConnection::new(server.config()).unwrap();
-        answer(rustls::StreamOwned::new(session, provider.accept()), 200, r#"{"keys":[]}"#);
+        respond(rustls::StreamOwned::new(session, provider.accept()), 200, r#"{"keys":[]}"#);
         made.join().unwrap().unwrap()
     });
     drop(provider);

@@ -21,9 +21,9 @@ fn a_client_does_not_become_a_follower_or_transactional_by_saying_so() {
         let mut transactional = sequenced(7, 0, 0, 1).to_vec();
         transactional[22] |= 0x10;
         for id in [None, Some(TransactionalId(s("of-bob")))] {
-            let answer =
+            let response =
                 alice.call(&produce_request("t", 0, transactional.clone().into(), -1).with_transactional_id(id), 11);
-            assert_eq!(answer.responses[0].partition_responses[0].error_code, 53);
+            assert_eq!(response.responses[0].partition_responses[0].error_code, 53);
         }
         assert_eq!(end_offset(&mut alice, "t"), 1);
     });
@@ -39,8 +39,8 @@ fn a_fetch_session_returns_nothing_to_an_unauthorized_user() {
         let session = alice.call(&fetch_request(&[("t", 0, 0)]).with_session_epoch(0), 12).session_id;
         produce(&mut admin, "t", batch(&["secret"]));
         let code = |client: &mut Client, epoch| {
-            let answer = client.call(&fetch_request(&[]).with_session_id(session).with_session_epoch(epoch), 12);
-            let partition = &answer.responses[0].partitions[0];
+            let response = client.call(&fetch_request(&[]).with_session_id(session).with_session_epoch(epoch), 12);
+            let partition = &response.responses[0].partitions[0];
             assert_eq!(partition.records.as_ref().unwrap().is_empty(), partition.error_code != 0);
             partition.error_code
         };
@@ -61,15 +61,16 @@ fn only_the_authorized_parts_of_a_request_are_applied() {
         );
         let mut alice = connect_as(broker, "alice");
         let data = ids.map(|id| produce_request("", 0, batch(&["a"]), -1).topic_data.remove(0).with_topic_id(id));
-        let answer = alice.call(&produce_request("", 0, batch(&["a"]), -1).with_topic_data(data.into()), 13);
+        let response = alice.call(&produce_request("", 0, batch(&["a"]), -1).with_topic_data(data.into()), 13);
         assert_eq!(
-            answer.responses.iter().map(|topic| topic.partition_responses[0].error_code).collect::<Vec<_>>(),
+            response.responses.iter().map(|topic| topic.partition_responses[0].error_code).collect::<Vec<_>>(),
             [0, TOPIC_DENIED]
         );
         assert_eq!(["mine", "theirs"].map(|topic| end_offset(&mut admin, topic)), [1, 0]);
         let topics = ids.map(|id| delete_topics_request::DeleteTopicState::default().with_topic_id(id));
-        let answer = alice.call(&DeleteTopicsRequest::default().with_topics(topics.into()).with_timeout_ms(60_000), 6);
-        assert_eq!((answer.responses[1].error_code, &answer.responses[1].name), (TOPIC_DENIED, &None));
+        let response =
+            alice.call(&DeleteTopicsRequest::default().with_topics(topics.into()).with_timeout_ms(60_000), 6);
+        assert_eq!((response.responses[1].error_code, &response.responses[1].name), (TOPIC_DENIED, &None));
         assert_eq!(["mine", "theirs"].map(|topic| fetch(&mut admin, topic, 0).error_code), [3, 0]);
     });
 }

@@ -50,8 +50,8 @@ pub(super) fn alter(client: &mut Client, changes: &[(&str, &str)]) -> (i16, Stri
     };
     let resource = AlterConfigsResource::default().with_resource_type(4).with_resource_name(s("1"));
     let resource = resource.with_configs(changes.iter().map(change).collect());
-    let answer = client.call(&IncrementalAlterConfigsRequest::default().with_resources(vec![resource]), 1);
-    (answer.responses[0].error_code, answer.responses[0].error_message.as_deref().unwrap_or_default().to_owned())
+    let response = client.call(&IncrementalAlterConfigsRequest::default().with_resources(vec![resource]), 1);
+    (response.responses[0].error_code, response.responses[0].error_message.as_deref().unwrap_or_default().to_owned())
 }
 
 fn set(broker: &Broker, changes: &[(&str, &str)]) {

@@ -6,12 +6,12 @@ use std::time::Duration;
 fn with_token(broker: &Broker, token: &CreateDelegationTokenResponse) -> Option<Client> {
     let password = base64::Engine::encode(&base64::engine::general_purpose::STANDARD, &token.hmac);
     let mut client = broker.connect();
-    let answer = log_in(
+    let response = log_in(
         &mut client,
         "SCRAM-SHA-256",
         &format!("username='{}' password='{password}' tokenauth=true", token.token_id),
     );
-    (answer.error_code == 0).then_some(client)
+    (response.error_code == 0).then_some(client)
 }
 
 #[test]
@@ -31,7 +31,7 @@ fn a_token_authenticates_as_its_owner_until_it_expires() {
 
         let end = ExpireDelegationTokenRequest::default().with_hmac(ended.hmac.clone()).with_expiry_time_period_ms(-1);
         assert_eq!(
-            [bob.call(&end, 2), alice.call(&end, 2), alice.call(&end, 2)].map(|answer| answer.error_code),
+            [bob.call(&end, 2), alice.call(&end, 2), alice.call(&end, 2)].map(|response| response.error_code),
             [63, 0, 62]
         );
         assert!(with_token(broker, &ended).is_none());

@@ -215,7 +215,7 @@ fn a_topic_without_a_saved_declaration_is_compared_itself() {
 }
 
 #[test]
-fn a_copy_without_a_saved_declaration_is_told_from_its_masked_copy() {
+fn a_copy_without_a_saved_declaration_is_distinguished_from_its_masked_copy() {
     let dir = tempfile::tempdir().unwrap();
     let copy = "topics: [{name: t, keep_offsets: true, config: {retention.ms: -1}, \
                 records: [{partition: 0, offset: 7, value: ann}, {partition: 0, offset: 9, value: bob}]}]";

@@ -108,8 +108,8 @@ fn a_schema_that_gets_normalize_is_registered_once_more() {
 #[test]
 fn a_mistake_changes_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let refusal = |seed: &str| boot::start(options(dir.path(), seed, &[])).unwrap_err().message;
-    assert!(refusal("topics:\n- name: fine\n- name: not fine").contains("seed.yaml, line 3: "));
+    let rejection = |seed: &str| boot::start(options(dir.path(), seed, &[])).unwrap_err().message;
+    assert!(rejection("topics:\n- name: fine\n- name: not fine").contains("seed.yaml, line 3: "));
     assert!(!data(dir.path(), "").exists());
     let seed = format!(
         "schemas: [{{subject: a.b-value, schema: {ORDER}}}]\ntopics: [{{name: a.b, records: [{{value: {{item: x, count: 2}}}}]}}]"
@@ -117,11 +117,11 @@ fn a_mistake_changes_nothing() {
     start(dir.path(), &seed).stop();
     let fine = "topics:\n- name: fine\n";
     let schemas = "schemas:\n- {subject: new, schema: '\"int\"'}\n";
-    let said = refusal(&format!("{fine}{schemas}- {{subject: a.b-value, schema: '\"int\"'}}"));
+    let said = rejection(&format!("{fine}{schemas}- {{subject: a.b-value, schema: '\"int\"'}}"));
     assert!(said.contains("line 5: the schema is not compatible with the versions that a.b-value has"), "{said}");
-    let said = refusal(&format!("{fine}{schemas}- {{subject: a.b-value, schema: '\"int\"', compatibility: FULL}}"));
+    let said = rejection(&format!("{fine}{schemas}- {{subject: a.b-value, schema: '\"int\"', compatibility: FULL}}"));
     assert!(said.contains("line 5: the schema of a.b-value was rejected"), "{said}");
-    let said = refusal(&format!("{fine}- name: a_b\n{schemas}"));
+    let said = rejection(&format!("{fine}- name: a_b\n{schemas}"));
     assert!(said.contains("line 3: a_b cannot be created") && said.contains("collides"), "{said}");
     let broker = start(dir.path(), &seed);
     let mut client = broker.connect();

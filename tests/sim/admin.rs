@@ -37,7 +37,7 @@ impl World {
         }
         let plan = view.log.read(position, max_bytes, mark, true).map_err(super::model::read_error)?;
         let bytes = plan.read_all()?;
-        let batches = whole_batches(&bytes)?;
+        let batches = complete_batches(&bytes)?;
         if batches.is_empty() {
             let next = self.topic(&tp).model.batches.values().find(|batch| batch.last >= position);
             match next.map(|batch| (batch.base, batch.last)) {
@@ -206,7 +206,7 @@ impl World {
         let from = self.topic(tp).other_end.max(view.log.log_start_offset);
         if from < end {
             let plan = view.log.read(from, max_bytes, end, true).map_err(super::model::read_error)?;
-            for batch in whole_batches(&plan.read_all()?)? {
+            for batch in complete_batches(&plan.read_all()?)? {
                 let held = self.topics[tp].model.batches.get(&batch.base);
                 ensure!(
                     held.is_some_and(|held| held.bytes == batch.bytes),
@@ -404,7 +404,7 @@ impl World {
 
     /// Checks that a corrupt batch causes no other batch to be lost. Each is in the log or, after a crash, in the files
     /// that were set aside.
-    fn check_others(&self, disk: &super::disk::Disk, tp: &Tp, log: &mut Log, damaged: i64, clean: bool) -> Run {
+    fn check_others(&self, disk: &super::disk::Disk, tp: &Tp, log: &mut Log, corrupt: i64, clean: bool) -> Run {
         let view = log.snapshot();
         let end = view.log_end_offset;
         let model = &self.topics[tp].model;
@@ -418,14 +418,14 @@ impl World {
         for entry in disk.read_dir(&dir)?.iter().filter(|e| e.name.starts_with("aside")) {
             aside.extend(disk.read(&dir.join(&entry.name))?);
         }
-        for batch in model.readable().filter(|b| b.base != damaged) {
+        for batch in model.readable().filter(|b| b.base != corrupt) {
             // The log may restart at its start offset, inside a truncated batch.
             let read = if batch.last < end { view.read(batch.last, 1, end, true).ok() } else { None };
             let is_there = match read {
                 Some(plan) => plan.read_all()?.starts_with(&batch.bytes),
                 None => !clean && aside.windows(batch.bytes.len()).any(|bytes| bytes == batch.bytes),
             };
-            ensure!(is_there, "{tp:?}: a bad bit at {damaged} costs the batch at {}; clean: {clean}", batch.base);
+            ensure!(is_there, "{tp:?}: a bad bit at {corrupt} costs the batch at {}; clean: {clean}", batch.base);
         }
         Ok(())
     }
@@ -435,7 +435,7 @@ impl World {
         fork: &super::disk::Disk,
         tp: &Tp,
         name: &str,
-        damaged: Option<i64>,
+        corrupt: Option<i64>,
     ) -> Run<Option<&'static str>> {
         use ottla_storage::log_dirs::checkpoints::{self, LOG_START_OFFSET, RECOVERY_POINT};
         use std::sync::Arc;
@@ -478,8 +478,8 @@ impl World {
                 fork.remove_file(&dir.join(&entry.name))?;
             }
         }
-        if let Some(damaged) = damaged {
-            self.check_others(fork, tp, &mut log, damaged, clean)?;
+        if let Some(corrupt) = corrupt {
+            self.check_others(fork, tp, &mut log, corrupt, clean)?;
         }
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         if !name.ends_with(".log") {
@@ -510,7 +510,7 @@ fn key(batch: &[u8]) -> u64 {
 }
 
 /// The batches of a response. The last may be incomplete.
-fn whole_batches(bytes: &Bytes) -> Run<Vec<Batch>> {
+fn complete_batches(bytes: &Bytes) -> Run<Vec<Batch>> {
     let mut out: Vec<Batch> = Vec::new();
     let mut at = 0;
     while at < bytes.len() {

@@ -375,7 +375,7 @@ impl World {
 
     // ---- responses ----
 
-    fn on_group_answer(&mut self, token: RequestToken, response: GroupResponse) -> Run {
+    fn on_group_response(&mut self, token: RequestToken, response: GroupResponse) -> Run {
         let line = format!("answer {} {response:?}", token.0);
         self.note(&line);
         let Some(asked) = self.groups.asked.remove(&token) else {
@@ -409,11 +409,11 @@ impl World {
         match response {
             GroupResponse::JoinGroup(response) => return self.on_joined(token, response),
             GroupResponse::SyncGroup(response) => self.on_synced(token, response)?,
-            GroupResponse::Heartbeat(error) => self.on_answer_to(asked.member, error),
+            GroupResponse::Heartbeat(error) => self.on_response_to(asked.member, error),
             GroupResponse::OffsetCommit(response) => {
                 self.saw(if done { "group: commit" } else { "group: commit refused" });
                 let error = response.topics[0].partitions[0].1;
-                self.on_answer_to(asked.member, error);
+                self.on_response_to(asked.member, error);
             }
             GroupResponse::OffsetDelete(_) if done => self.saw("group: offsets deleted"),
             GroupResponse::DeleteGroups(_) if done => self.saw("group: deleted"),
@@ -426,7 +426,7 @@ impl World {
         Ok(())
     }
 
-    fn on_answer_to(&mut self, member: Option<(usize, i32)>, error: KafkaError) {
+    fn on_response_to(&mut self, member: Option<(usize, i32)>, error: KafkaError) {
         if let Some((which, generation)) = member
             && self.groups.members[which].generation == generation
             && self.groups.members[which].doing == Doing::Stable

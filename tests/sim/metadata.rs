@@ -93,7 +93,7 @@ impl Change {
 pub struct Metadata {
     /// Whether the voters are in the log, not in the configuration.
     dynamic: bool,
-    answered: State,
+    acknowledged: State,
     /// Pending requests, in order.
     pending: Vec<(u64, Change)>,
     last_offset: i64,
@@ -108,7 +108,7 @@ impl Metadata {
     pub fn new(rng: &mut Rng) -> Metadata {
         Metadata {
             dynamic: rng.one_in(2),
-            answered: State::new(),
+            acknowledged: State::new(),
             pending: Vec::new(),
             last_offset: -1,
             epoch: -1,
@@ -226,7 +226,7 @@ impl World {
         let epoch = core.node().epoch();
         ensure!(epoch > self.metadata.epoch, "epoch {epoch} leads again");
         self.metadata.epoch = epoch;
-        self.metadata.answered = state_of(core.image());
+        self.metadata.acknowledged = state_of(core.image());
         self.metadata.pending.clear();
         self.metadata.last_offset = core.image().last_offset();
         self.metadata.lives += 1;
@@ -290,7 +290,7 @@ impl World {
     /// Checks that the image has every acknowledged change, and at most a prefix of the pending ones.
     fn check_image(&self, image: &MetadataImage) -> Run {
         let found = state_of(image);
-        let mut expected = self.metadata.answered.clone();
+        let mut expected = self.metadata.acknowledged.clone();
         let mut matches = agrees(&expected, &found);
         for (_, change) in &self.metadata.pending {
             change.apply(&mut expected, None);
@@ -334,7 +334,7 @@ impl World {
             if self.bug == Some(Bug::MetadataAnsweredEarly) && self.rng.one_in(3) {
                 // The planted bug acknowledges the change before it is committed.
                 self.metadata.pending.clear();
-                change.apply(&mut self.metadata.answered, None);
+                change.apply(&mut self.metadata.acknowledged, None);
                 return Ok(());
             }
         }
@@ -415,7 +415,7 @@ impl World {
             self.saw("metadata: refused");
             return Ok(());
         }
-        change.apply(&mut self.metadata.answered, id);
+        change.apply(&mut self.metadata.acknowledged, id);
         self.saw(match change {
             Change::Create(..) => "metadata: topic created",
             Change::Delete(_) => "metadata: topic deleted",

@@ -35,8 +35,8 @@ impl Batch {
     pub fn parse(bytes: &Bytes) -> Result<Batch, String> {
         let header = BatchHeader::parse_stored(bytes).map_err(|e| e.to_string())?;
         let size = header.size_in_bytes();
-        let whole = (bytes.len() >= size).then(|| bytes.slice(..size)).ok_or("a cut batch")?;
-        verify_stored_crc(&whole).map_err(|e| e.to_string())?;
+        let complete = (bytes.len() >= size).then(|| bytes.slice(..size)).ok_or("a cut batch")?;
+        verify_stored_crc(&complete).map_err(|e| e.to_string())?;
         let mut batch = Batch {
             base: header.base_offset,
             last: header.last_offset(),
@@ -48,8 +48,8 @@ impl Batch {
             max_timestamp: header.max_timestamp,
             is_transactional: header.is_transactional(),
             is_control: header.is_control(),
-            key: key_of(&whole),
-            bytes: whole,
+            key: key_of(&complete),
+            bytes: complete,
         };
         if header.is_legacy() {
             batch.base = batch.times()?.first().map_or(batch.base, |(offset, _)| *offset);

@@ -120,7 +120,7 @@ pub fn open_partition(
     rng: &mut Rng,
 ) -> Run {
     if bug == Some(Bug::OldFormatsCut) {
-        cut_old_formats(disk, &topic.tp)?;
+        truncate_old_formats(disk, &topic.tp)?;
     }
     let params = |rng| OpenParams {
         producer_id_expiration_ms: topic.producer_id_expiration_ms,
@@ -132,7 +132,7 @@ pub fn open_partition(
     let known = known.unwrap_or(KnownLog { is_new: true, ..KnownLog::default() });
     let (name, topic_id, config) = (&topic.tp, topic.id, topic.config.clone());
     let dir = Path::new(LOG_DIR);
-    let mut place = Place { name, topic_id, config, dir, known, made_anew: None, keeps_names };
+    let mut place = Place { name, topic_id, config, dir, known, recreated: None, keeps_names };
     let mut log = place.open(&mut node.logs, disk, params, now, rng)?;
     let (start, end) = (log.log_start_offset(), log.log_end_offset());
     let found = read_batches(&log.snapshot(), start, end, 4096)?;
@@ -160,7 +160,7 @@ pub struct Place<'a> {
     /// What is known of its log.
     pub known: KnownLog,
     /// Records the logs that were created to replace lost ones.
-    pub made_anew: Option<&'a mut RecreatedLogs>,
+    pub recreated: Option<&'a mut RecreatedLogs>,
     /// Whether deleted partitions stay in the checkpoint files, which is a planted bug.
     pub keeps_names: bool,
 }
@@ -181,8 +181,8 @@ impl Place<'_> {
             if !keeps_names {
                 logs.borrow_mut().prepare(disk, known, name)?;
             }
-            if let Some(made_anew) = self.made_anew.as_mut().filter(|_| known.is_new && known.was_missing) {
-                made_anew.add(disk, [name.clone()])?;
+            if let Some(recreated) = self.recreated.as_mut().filter(|_| known.is_new && known.was_missing) {
+                recreated.add(disk, [name.clone()])?;
             }
             let (storage, params) = (Arc::new(disk.clone()), params(of_log.fork()));
             known.open(
@@ -219,7 +219,7 @@ pub fn settle_gone(
 }
 
 /// Simulates a startup that understands only the newest message format.
-fn cut_old_formats(disk: &Disk, tp: &Tp) -> Run {
+fn truncate_old_formats(disk: &Disk, tp: &Tp) -> Run {
     let log = dir_of(tp).join(file_name(0, ".log"));
     let is_old = disk.exists(&log) && BatchHeader::parse_stored(&disk.read(&log)?).is_ok_and(|h| h.is_legacy());
     if is_old {
@@ -292,8 +292,8 @@ pub fn begin_truncation(
     name: &Tp,
     offset: i64,
 ) -> Run<Truncation> {
-    let cuts = ByDirectory::from([(directory, Offsets::from([(name.clone(), offset)]))]);
-    logs.begin_truncation(disk, cuts).map_err(|(_, error)| error.into())
+    let truncations = ByDirectory::from([(directory, Offsets::from([(name.clone(), offset)]))]);
+    logs.begin_truncation(disk, truncations).map_err(|(_, error)| error.into())
 }
 
 /// Called after the truncation has been synced to disk.

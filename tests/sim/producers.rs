@@ -44,7 +44,7 @@ pub struct Producer {
     disconnected: bool,
     /// Whether a batch was rejected because the disk was full. Later batches may have been accepted by a log that knew
     /// nothing of this producer yet (as in Kafka).
-    refused: bool,
+    rejected: bool,
     pub inflight: VecDeque<Sent>,
 }
 
@@ -69,7 +69,7 @@ impl Producer {
             codec: CompressionType::ALL[rng.below(5) as usize],
             sent: 0,
             disconnected: false,
-            refused: false,
+            rejected: false,
             inflight: VecDeque::new(),
         }
     }
@@ -128,7 +128,7 @@ impl Producer {
     fn bump_epoch(&mut self) {
         self.epoch += 1;
         self.next_seq = 0;
-        self.refused = false;
+        self.rejected = false;
         self.inflight.clear();
     }
 }
@@ -270,7 +270,7 @@ impl World {
                     self.forget_parked(n, key);
                     if error.is_disk_full() {
                         ensure!(self.is_full(), "a disk-full error that was not injected: {error}");
-                        self.producers[n].refused = true;
+                        self.producers[n].rejected = true;
                         self.saw("append refused: full disk");
                     } else {
                         broken = Some(error);
@@ -357,7 +357,7 @@ impl World {
             let begins = last_epoch < epoch && seq == 0;
             ensure!(known || !(in_order || begins), "sequence {seq} of {id} is refused: {text}");
             // Producers never skip a sequence number, so a gap requires a lost or rejected batch.
-            ensure!(known || model.losses > 0 || producer.refused, "a gap without a loss: {text}");
+            ensure!(known || model.losses > 0 || producer.rejected, "a gap without a loss: {text}");
         }
         let line = format!("producer {n}: {text}");
         self.note(&line);

@@ -725,8 +725,8 @@ impl World {
 
     fn toggle_full(&mut self) -> Run {
         self.faults.full = !self.faults.full;
-        let room = self.rng.below(3_000);
-        self.disk.sim.set_capacity(self.faults.full.then(|| self.disk.sim.used() + room));
+        let space = self.rng.below(3_000);
+        self.disk.sim.set_capacity(self.faults.full.then(|| self.disk.sim.used() + space));
         if self.faults.full {
             self.saw("disk full");
         }

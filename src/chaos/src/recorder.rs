@@ -15,7 +15,7 @@ const OFFSETS_MAX: usize = 100;
 /// How long after a lost response a producer's records are compared. Clients retry within about a second.
 const RETRY_TIME_MS: i64 = 10_000;
 /// The maximum number of records without a response that are remembered.
-const UNANSWERED_MAX: usize = 100_000;
+const IN_FLIGHT_MAX: usize = 100_000;
 
 #[derive(Debug, Default)]
 pub struct Recorder {
@@ -32,7 +32,7 @@ pub struct Recorder {
     /// When connections of producers without idempotence lost a response. Their later requests get none either.
     lost_connections: BTreeMap<usize, Stamp>,
     /// The records that those connections wrote, by fingerprint: when the response was lost, and how many there are.
-    unanswered: BTreeMap<u64, (Stamp, u32)>,
+    in_flight: BTreeMap<u64, (Stamp, u32)>,
 }
 
 /// Returns the entry that was dropped from a full list.
@@ -241,16 +241,16 @@ impl Recorder {
     pub fn compares_records(&mut self, connection: usize, now_ms: i64) -> bool {
         self.lost_connections.retain(|_, at| now_ms.saturating_sub(*at / 1000) < RETRY_TIME_MS);
         if self.lost_connections.is_empty() {
-            self.unanswered.clear();
+            self.in_flight.clear();
         }
-        self.lost_connections.contains_key(&connection) || !self.unanswered.is_empty()
+        self.lost_connections.contains_key(&connection) || !self.in_flight.is_empty()
     }
 
     /// Notes a batch without a producer id. A fingerprint stands for a record's client id, topic, key and value.
     pub fn on_produced(&mut self, (connection, client_id): (usize, &str), topic: &str, fingerprints: &[u64]) {
         let lost_at = self.lost_connections.get(&connection).copied();
         for fingerprint in fingerprints {
-            let Some((at, left)) = self.unanswered.get_mut(fingerprint).filter(|it| Some(it.0) != lost_at) else {
+            let Some((at, left)) = self.in_flight.get_mut(fingerprint).filter(|it| Some(it.0) != lost_at) else {
                 continue;
             };
             let duplicates = &mut self.history.duplicates;
@@ -263,12 +263,12 @@ impl Recorder {
             }
             *left -= 1;
             if *left == 0 {
-                self.unanswered.remove(fingerprint);
+                self.in_flight.remove(fingerprint);
             }
         }
         let Some(at) = lost_at else { return };
-        for fingerprint in fingerprints.iter().take(UNANSWERED_MAX.saturating_sub(self.unanswered.len())) {
-            let (_, count) = self.unanswered.entry(*fingerprint).or_insert((at, 0));
+        for fingerprint in fingerprints.iter().take(IN_FLIGHT_MAX.saturating_sub(self.in_flight.len())) {
+            let (_, count) = self.in_flight.entry(*fingerprint).or_insert((at, 0));
             *count = count.saturating_add(1);
         }
     }

@@ -8,7 +8,7 @@ use ottla_base::rng::Rng;
 use ottla_base::storage::{DiskStorage, SyncMode};
 use ottla_broker::boot::Options;
 use ottla_controller::storage_tool::voters::DynamicVoters;
-use ottla_controller::storage_tool::{Formatter, Refused, features, info};
+use ottla_controller::storage_tool::{Formatter, Rejected, features, info};
 use ottla_metadata::MetadataVersion;
 use ottla_storage::log_dirs::MetaPropertiesEnsemble;
 use ottla_tools::argparse::{self, Given, Stop};
@@ -84,9 +84,9 @@ fn with_own_options(command: &str, arguments: &[String]) -> (Vec<String>, Vec<St
 }
 
 /// Formats a node's directories, and prints nothing. `arguments` are those of `ottla format`.
-pub fn format_quietly(arguments: &[&str], options: &Options) -> Result<(), Refused> {
+pub fn format_quietly(arguments: &[&str], options: &Options) -> Result<(), Rejected> {
     let words = Vec::from_iter(["format", "--config", ""].iter().chain(arguments).map(|word| (*word).to_owned()));
-    let given = argparse::parse(&STORAGE, &words).map_err(|_| Refused(format!("invalid arguments: {words:?}")))?;
+    let given = argparse::parse(&STORAGE, &words).map_err(|_| Rejected(format!("invalid arguments: {words:?}")))?;
     execute(&given, options.clone(), &mut String::new(), &mut String::new()).map(drop)
 }
 
@@ -109,15 +109,15 @@ fn execute_and_print(given: &Given, options: Options) -> ExitCode {
     match result {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
-        Err(refused) => {
-            eprintln!("{refused}");
+        Err(rejected) => {
+            eprintln!("{rejected}");
             ExitCode::FAILURE
         }
     }
 }
 
 /// Returns false if the command found a problem and described it in `out`.
-fn execute(given: &Given, options: Options, out: &mut String, log: &mut String) -> Result<bool, Refused> {
+fn execute(given: &Given, options: Options, out: &mut String, log: &mut String) -> Result<bool, Rejected> {
     match given.command() {
         "random-uuid" => {
             out.push_str(&new_id());
@@ -142,15 +142,15 @@ fn execute(given: &Given, options: Options, out: &mut String, log: &mut String) 
             };
             format(given, &config, cluster_id, out, log)?;
         }
-        other => return Err(Refused(format!("Unknown command {other}"))),
+        other => return Err(Rejected(format!("Unknown command {other}"))),
     }
     Ok(true)
 }
 
-fn configuration(given: &Given, options: Options) -> Result<BrokerConfig, Refused> {
+fn configuration(given: &Given, options: Options) -> Result<BrokerConfig, Rejected> {
     let file = given.value("--config").filter(|path| !path.is_empty() || options.ignores_variables);
     let options = Options { properties: file.map(PathBuf::from).or(options.properties), ..options };
-    ottla_broker::boot::configuration(&options).map_err(|error| Refused(error.to_string()))
+    ottla_broker::boot::configuration(&options).map_err(|error| Rejected(error.to_string()))
 }
 
 pub fn new_id() -> String {
@@ -184,7 +184,7 @@ fn format(
     cluster_id: String,
     out: &mut String,
     log: &mut String,
-) -> Result<(), Refused> {
+) -> Result<(), Rejected> {
     const VOTERS: &str = keys::CONTROLLER_QUORUM_VOTERS.name;
     let mut rng = Rng::from_entropy();
     let unstable = config.values.of(keys::UNSTABLE_FEATURE_VERSIONS_ENABLE);
@@ -195,7 +195,7 @@ fn format(
     let (initial, standalone) = (given.value("--initial-controllers"), given.has("--standalone"));
     let dynamic_quorum = config.quorum.voters.is_empty() || (standalone && is_sole_voter_in_image(config));
     if !dynamic_quorum && (initial.is_some() || standalone) {
-        return Err(Refused(format!(
+        return Err(Rejected(format!(
             "You cannot specify {VOTERS} and format the node with --initial-controllers or --standalone. If you want to use \
              dynamic quorum, please remove {VOTERS} and specify controller.quorum.bootstrap.servers instead."
         )));
@@ -203,10 +203,10 @@ fn format(
     let mut initial_controllers = initial.map(DynamicVoters::parse).transpose()?;
     if standalone {
         if !config.roles.controller {
-            return Err(Refused("You can only use --standalone on a controller.".to_owned()));
+            return Err(Rejected("You can only use --standalone on a controller.".to_owned()));
         }
         let Some(endpoint) = config.advertised_controller_listeners.first() else {
-            return Err(Refused("No controller listeners found.".to_owned()));
+            return Err(Rejected("No controller listeners found.".to_owned()));
         };
         let id = random_uuid(&mut rng);
         initial_controllers =
@@ -217,7 +217,7 @@ fn format(
         && dynamic_quorum
         && initial_controllers.is_none()
     {
-        return Err(Refused(format!(
+        return Err(Rejected(format!(
             "Because {VOTERS} is not set on this controller, you must specify one of the following: --standalone, \
              --initial-controllers, or --no-initial-controllers."
         )));

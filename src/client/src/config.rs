@@ -8,7 +8,7 @@ use ottla_base::config::providers::{self, Machine};
 use ottla_base::config::value::{parse_host_port, parse_type, split_list, validate};
 use ottla_base::config::{ConfigError, SecurityProtocol, Type, Value};
 use ottla_base::java;
-use ottla_security::kubernetes::{Kubernetes, Patience};
+use ottla_security::kubernetes::{Kubernetes, RetryPolicy};
 use ottla_security::{Credentials, JavaOptions};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -119,7 +119,7 @@ pub fn resolved(properties: &Properties) -> Result<Properties> {
     }
     let environment = ottla_os::environment::variables();
     let (machine, java) = (Machine(&environment), java_options());
-    let places = Kubernetes::new(&machine, &java, Patience::Start);
+    let places = Kubernetes::new(&machine, &java, RetryPolicy::Startup);
     Ok(providers::resolve_of_client(properties, java.get(providers::AUTOMATIC), &places)?)
 }
 

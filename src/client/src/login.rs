@@ -68,7 +68,7 @@ pub(crate) async fn log_in(
         let (sent_at, request) = (Instant::now(), SaslAuthenticateRequest::default().with_auth_bytes(message.into()));
         let response = round_trip(connection, &request, version).await?;
         if let Err(rejection) = Error::check(response.error_code, response.error_message.as_deref()) {
-            let why = if stepped.refused() {
+            let why = if stepped.rejected() {
                 OUTDATED_TICKET
             } else if sasl.is_aws() && peer == Peer::Authenticated {
                 // Renewed keys can have another session name, and a connection may not change its principal.

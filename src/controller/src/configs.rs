@@ -251,7 +251,7 @@ fn validate_alter(
         // retention limit, which brokers ignore.
         let mut of_topic = altered.iter().filter(|_| resource.resource_type == ConfigResource::TOPIC);
         if let Some(why) =
-            of_topic.find_map(|(key, value)| metadata_topic::refusal(&resource.name, key, value.as_ref()?))
+            of_topic.find_map(|(key, value)| metadata_topic::rejection(&resource.name, key, value.as_ref()?))
         {
             return invalid(&why);
         }

@@ -432,7 +432,7 @@ fn has_lost_log(
         return false;
     }
     match &request.made_anew {
-        Some(made_anew) => made_anew.contains(&(topic, index)),
+        Some(recreated) => recreated.contains(&(topic, index)),
         // The broker does not report recreated logs, so infer the loss from the previous directory being offline.
         // `DIRECTORY_LOST` names no directory, so it is no evidence.
         None => before != DIRECTORY_LOST && !registration.has_online_dir(before),

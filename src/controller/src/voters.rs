@@ -115,7 +115,7 @@ pub struct UpdateVoter {
     pub kraft_versions: (i16, i16),
 }
 
-/// A request for the new voter's versions. Its result goes to [`VoterChanges::answered`].
+/// A request for the new voter's versions. Its result goes to [`VoterChanges::on_response`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AskVoter {
     /// Identifies this AddRaftVoter operation.
@@ -216,7 +216,7 @@ impl VoterChanges {
 
     /// Completes the validation of an AddRaftVoter with the new voter's versions, and returns the voter set to propose.
     /// `has_caught_up` returns whether a replica has caught up with the leader.
-    pub fn answered(
+    pub fn on_response(
         &mut self,
         quorum: Quorum<'_>,
         ticket: u64,
@@ -264,15 +264,15 @@ impl VoterChanges {
         Ok(NewVoters { voters: quorum.voters.with(voter), deadline_ms, ack_when_committed })
     }
 
-    /// Returns the voters without the requested one. The last voter cannot be removed. `answers` returns whether a
-    /// voter is responsive. A majority of the remaining voters must be responsive, because otherwise the quorum could
+    /// Returns the voters without the requested one. The last voter cannot be removed. `is_responsive` returns whether
+    /// a voter is responsive. A majority of the remaining voters must be responsive, because otherwise the quorum could
     /// commit nothing, not even the addition of a voter. (Kafka does not check this.)
     pub fn remove(
         &mut self,
         quorum: Quorum<'_>,
         request: &RemoveVoter,
         timeout_ms: u64,
-        answers: impl Fn(&Voter) -> bool,
+        is_responsive: impl Fn(&Voter) -> bool,
         now: Now,
     ) -> Result<NewVoters, ApiError> {
         check_cluster(quorum, request.cluster_id.as_deref())?;
@@ -289,10 +289,10 @@ impl VoterChanges {
             return Err(ApiError::new(KafkaError::VoterNotFound, text));
         }
         let voters = quorum.voters.without(key.id);
-        let answering = voters.iter().filter(|voter| answers(voter)).count();
-        if 2 * answering <= voters.len() {
+        let responding = voters.iter().filter(|voter| is_responsive(voter)).count();
+        if 2 * responding <= voters.len() {
             return Err(invalid(format!(
-                "Cannot remove voter {key}: {answering} of {} other voters respond, which is not a majority.",
+                "Cannot remove voter {key}: {responding} of {} other voters respond, which is not a majority.",
                 voters.len()
             )));
         }
@@ -532,7 +532,7 @@ mod tests {
         let set = voters();
         let quorum = quorum(&set, 1);
         let mut changes = VoterChanges::default();
-        let answers = [
+        let is_responsive = [
             (
                 VoterVersions::Failed(KafkaError::BrokerNotAvailable),
                 "for since API_VERSIONS returned an error BROKER_NOT_AVAILABLE",
@@ -548,11 +548,11 @@ mod tests {
             ),
             (VoterVersions::Supported(Some((0, 1))), "AAAAAAAAAAAAAAAAAAAACw) since it is lagging behind"),
         ];
-        for (versions, text) in answers {
+        for (versions, text) in is_responsive {
             let ask = changes.add(quorum, &new_voter(2), 10, at(0)).unwrap();
             assert_eq!((ask.host.as_str(), ask.port), ("there", 9));
             let (error, message) =
-                code_and_message(changes.answered(quorum, ask.ticket, versions, |_| false, at(1)).unwrap_err());
+                code_and_message(changes.on_response(quorum, ask.ticket, versions, |_| false, at(1)).unwrap_err());
             let is_unsupported = matches!(versions, VoterVersions::Supported(range) if range != Some((0, 1)));
             assert_eq!(error, if is_unsupported { KafkaError::InvalidRequest } else { KafkaError::RequestTimedOut });
             assert!(message.ends_with(text), "{message}");
@@ -560,7 +560,7 @@ mod tests {
         let ask = changes.add(quorum, &new_voter(2), 10, at(0)).unwrap();
         let versions = VoterVersions::Supported(Some((0, 1)));
         let key = ReplicaKey { id: 2, directory_id: B };
-        let new = changes.answered(quorum, ask.ticket, versions, |request| request == key, at(1)).unwrap();
+        let new = changes.on_response(quorum, ask.ticket, versions, |request| request == key, at(1)).unwrap();
         let voter = new.voters.get(2).unwrap();
         assert_eq!((new.voters.len(), new.deadline_ms, new.ack_when_committed), (2, 10, true));
         assert_eq!((voter.directory_id, voter.kraft_versions), (B, (0, 1)));
@@ -623,9 +623,9 @@ mod tests {
         );
         let third = changes.add(quorum, &new_voter(3), 10, at(10)).unwrap();
         let versions = VoterVersions::Supported(Some((0, 1)));
-        let late = changes.answered(quorum, first.ticket, versions, |_| true, at(11));
+        let late = changes.on_response(quorum, first.ticket, versions, |_| true, at(11));
         assert_eq!(code_and_message(late.unwrap_err()), (KafkaError::RequestTimedOut, TIMED_OUT.to_owned()));
-        let of_third = changes.answered(quorum, third.ticket, versions, |_| false, at(11));
+        let of_third = changes.on_response(quorum, third.ticket, versions, |_| false, at(11));
         assert!(code_and_message(of_third.unwrap_err()).1.ends_with("lagging behind"));
     }
 

@@ -25,7 +25,7 @@ pub enum Question {
 
 /// The response to a [`Question`] of the corresponding kind.
 #[derive(Debug, Serialize, Deserialize)]
-pub enum Answer {
+pub enum ControllerResponse {
     Decided(Decided),
     Quorum(QuorumDescription),
     VotersChanged(Result<(), ApiError>),
@@ -45,13 +45,13 @@ impl Question {
     }
 }
 
-impl Answer {
+impl ControllerResponse {
     pub fn encode(&self, out: &mut BytesMut) -> Result<(), String> {
         encode(self, out)
     }
 
     /// Reads what [`Self::encode`] has written, here or in another release.
-    pub fn decode(bytes: &[u8]) -> Result<Answer, String> {
+    pub fn decode(bytes: &[u8]) -> Result<ControllerResponse, String> {
         decode(bytes).map_err(|e| e.to_string())
     }
 }
@@ -174,7 +174,7 @@ mod tests {
             let errors = [
                 OwnFields::decode(&nested(1000)).unwrap_err(),
                 Question::decode(&[&b"\x81\xa5Greet"[..], &nested(1000)].concat()).unwrap_err(),
-                Answer::decode(&[&b"\x81\xa6Leader"[..], &nested(1000)].concat()).unwrap_err(),
+                ControllerResponse::decode(&[&b"\x81\xa6Leader"[..], &nested(1000)].concat()).unwrap_err(),
             ];
             assert_eq!(errors, ["depth limit exceeded"; 3]);
         }

@@ -71,13 +71,14 @@ impl<R: Record> Entries<R> {
 
     /// Whether the entries are retried in smaller batches when the log rejects them with `error`.
     pub fn are_divided_at(&self, error: KafkaError) -> bool {
-        error == KafkaError::RecordListTooLarge && matches!(self, Entries::Divisible(_, cuts) if !cuts.is_empty())
+        error == KafkaError::RecordListTooLarge
+            && matches!(self, Entries::Divisible(_, split_points) if !split_points.is_empty())
     }
 
     /// Removes and returns roughly the second half of the records, or `None` if they cannot be split.
     pub(super) fn split_off(&mut self) -> Option<Entries<R>> {
-        let Entries::Divisible(records, cuts) = self else { return None };
-        let later = cuts.split_off(cuts.len() / 2);
+        let Entries::Divisible(records, split_points) = self else { return None };
+        let later = split_points.split_off(split_points.len() / 2);
         let (at, later) = later.split_first()?;
         Some(Entries::Divisible(records.split_off(*at), later.iter().map(|cut| cut - at).collect()))
     }

@@ -143,7 +143,7 @@ pub trait StateMachine: Debug + Send + Sized + 'static {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteFailure {
     /// The log rejected the write. Nothing was appended, except possibly earlier parts of [`Entries::Divisible`].
-    Refused(KafkaError),
+    Rejected(KafkaError),
     /// The write is in the log and may still be committed, but the wait has timed out.
     TimedOut,
     /// The write may be in the log, but this broker is no longer the coordinator.
@@ -154,7 +154,7 @@ impl WriteFailure {
     /// Returns the Kafka error code for this failure, before [`operation_error`] maps it.
     pub fn error(self) -> KafkaError {
         match self {
-            WriteFailure::Refused(error) => error,
+            WriteFailure::Rejected(error) => error,
             WriteFailure::TimedOut => KafkaError::RequestTimedOut,
             WriteFailure::Unloaded => KafkaError::NotCoordinator,
         }
@@ -549,7 +549,7 @@ impl<S: StateMachine> Shard<S> {
                 Err(error) if write.entries.are_divided_at(error) => later.extend(write.entries.split_off()),
                 Err(error) => {
                     let mut outcome = self.on_high_watermark(high_watermark, now);
-                    let failed = self.fail(write.waits, WriteFailure::Refused(error), now);
+                    let failed = self.fail(write.waits, WriteFailure::Rejected(error), now);
                     outcome.writes.extend(failed.writes);
                     outcome.replies.extend(failed.replies);
                     return outcome;

@@ -96,8 +96,8 @@ mod tests {
     fn a_directory_is_held_once_and_free_after_drop() {
         let dir = tempfile::tempdir().unwrap();
         let lock = DirLock::acquire(dir.path()).unwrap();
-        let refused = DirLock::acquire(&dir.path().join(".")).unwrap_err();
-        assert!(refused.to_string().starts_with("Failed to acquire lock on file .lock in "));
+        let rejected = DirLock::acquire(&dir.path().join(".")).unwrap_err();
+        assert!(rejected.to_string().starts_with("Failed to acquire lock on file .lock in "));
         drop(lock);
         DirLock::acquire(dir.path()).unwrap();
     }

@@ -215,10 +215,10 @@ mod tests {
     #[test]
     fn a_rejected_buffer_size_is_halved() {
         let size = std::cell::Cell::new(0);
-        let up_to = |allowed: usize, refusal: i32| {
+        let up_to = |allowed: usize, rejection: i32| {
             let set = |bytes| {
                 size.set(bytes);
-                if bytes <= allowed { Ok(()) } else { Err(io::Error::from_raw_os_error(refusal)) }
+                if bytes <= allowed { Ok(()) } else { Err(io::Error::from_raw_os_error(rejection)) }
             };
             (set_buffer(16_000, set).is_ok(), size.get())
         };

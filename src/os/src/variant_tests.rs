@@ -125,9 +125,9 @@ macro_rules! tests_of {
                 near.shutdown(std::net::Shutdown::Write).unwrap();
                 let mut received = String::new();
                 far.read_to_string(&mut received).unwrap();
-                let refused = Err(io::ErrorKind::Unsupported);
+                let rejected = Err(io::ErrorKind::Unsupported);
                 let expected =
-                    if variant::SENDS_FILES { (Ok(4), Ok(4), 5, "headbcde") } else { (refused, refused, 1, "") };
+                    if variant::SENDS_FILES { (Ok(4), Ok(4), 5, "headbcde") } else { (rejected, rejected, 1, "") };
                 assert_eq!((head, body, position, &*received), expected);
             }
 

@@ -210,8 +210,8 @@ mod tests {
 
     #[test]
     fn a_string_that_would_grow_beyond_the_limit_is_rejected() {
-        let refusal = audit(FETCH, 11, with_invalid_utf8(&fetch(11, &"~".repeat(10_923)))).unwrap_err();
-        assert!(matches!(refusal, AuditError::BadLength { length: 32_769, .. }), "{refusal}");
+        let rejection = audit(FETCH, 11, with_invalid_utf8(&fetch(11, &"~".repeat(10_923)))).unwrap_err();
+        assert!(matches!(rejection, AuditError::BadLength { length: 32_769, .. }), "{rejection}");
     }
 
     #[test]

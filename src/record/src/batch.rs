@@ -346,10 +346,10 @@ pub fn compute_crc(batch: &[u8]) -> u32 {
 pub fn verify_crc(batch: &[u8]) -> Result<(), BatchError> {
     let header = BatchHeader::parse(batch)?;
     let size = header.size_in_bytes();
-    let Some(whole) = batch.get(..size) else {
+    let Some(complete) = batch.get(..size) else {
         return Err(BatchError::Truncated { needed: size, left: batch.len() });
     };
-    let computed = compute_crc(whole);
+    let computed = compute_crc(complete);
     if computed == header.crc { Ok(()) } else { Err(BatchError::BadCrc { stored: header.crc, computed }) }
 }
 

@@ -117,7 +117,7 @@ impl Registry {
                     Record::Config { settings: Some(_), .. } | Record::Mode { subject: Some(_), mode: Some(_) }
                 ) || matches!(record, Record::Schema { stored: Some(stored), .. } if !stored.is_deleted)
             };
-            match request.write_refusal.as_ref().filter(|_| !decision.records.is_empty()) {
+            match request.write_rejection.as_ref().filter(|_| !decision.records.is_empty()) {
                 Some(why) => Err(Code::Store.says(why)),
                 None if self.state.bytes > BYTES_MAX && decision.records.iter().any(adds) => Err(Code::TooLarge
                     .says(format!("The registry has more than {BYTES_MAX} bytes: delete subjects permanently"))),
@@ -195,7 +195,7 @@ impl StateMachine for Registry {
     /// A request is small if it neither parses a schema nor iterates over many.
     fn steps(&self, request: &Request, _: ottla_base::clock::Now) -> usize {
         match request.route {
-            Route::Schema(_, Aspect::Whole) | Route::Version(_, _, Aspect::Whole)
+            Route::Schema(_, Aspect::Complete) | Route::Version(_, _, Aspect::Complete)
                 if request.parameters.format.is_none() && !self.has_contexts() =>
             {
                 1

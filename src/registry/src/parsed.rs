@@ -120,7 +120,7 @@ impl Parsed {
     }
 
     /// Parses the reply to a request for a schema with `withReferenced=true`.
-    pub fn of_answer(response: &Value) -> Result<Parsed, Invalid> {
+    pub fn of_response(response: &Value) -> Result<Parsed, Invalid> {
         fn text<'a>(value: &'a Value, field: &str) -> &'a str {
             value[field].as_str().unwrap_or_default()
         }

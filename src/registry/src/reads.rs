@@ -161,7 +161,7 @@ pub fn schema(state: &State, request: &Request, key: &SchemaKey, aspect: Aspect)
                 BTreeSet::from_iter(versions().into_iter().map(|(_, it)| (names::shown(&it.content.context), it.id)));
             list(parameters.page(ids.into_iter()).map(|(context, id)| Ok(json!({ "context": context, "id": id }))))
         }
-        Aspect::Whole | Aspect::ReferencedBy => schema_json(state, request, key, &found).map(Reply::from),
+        Aspect::Complete | Aspect::ReferencedBy => schema_json(state, request, key, &found).map(Reply::from),
     }
 }
 

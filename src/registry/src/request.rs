@@ -33,7 +33,7 @@ pub enum SchemaKey {
 /// The part of a version or a schema that a request asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Aspect {
-    Whole,
+    Complete,
     Text,
     ReferencedBy,
     Subjects,
@@ -76,7 +76,7 @@ pub struct Request {
     pub(crate) parameters: Parameters,
     body: Bytes,
     /// The reason why the broker currently rejects writes. Requests that write nothing are still served.
-    pub write_refusal: Option<String>,
+    pub write_rejection: Option<String>,
 }
 
 impl Request {
@@ -104,7 +104,7 @@ impl Request {
         };
         // No parameter affects a constant response.
         let parameters = Parameters::of(if matches!(route, Route::Fixed(_)) { "" } else { query }, &base)?;
-        Ok(Request { route, parameters, body: call.body.clone(), write_refusal: None })
+        Ok(Request { route, parameters, body: call.body.clone(), write_rejection: None })
     }
 
     /// Returns the context that the request names.
@@ -141,7 +141,7 @@ impl Request {
 
     /// Whether the request asks for nothing but the schema of an id or a GUID, which never changes.
     pub fn is_for_unchanging_data(&self) -> bool {
-        matches!(self.route, Route::Schema(_, Aspect::Whole | Aspect::Text)) && !self.parameters.fetch_max_id
+        matches!(self.route, Route::Schema(_, Aspect::Complete | Aspect::Text)) && !self.parameters.fetch_max_id
     }
 
     /// Returns the permission that the request needs, or `None` for a read. The subjects `T-key` and `T-value` belong
@@ -234,7 +234,7 @@ fn route(method: &str, base: &str, segments: &[&str]) -> Result<Option<Route>> {
         ("GET", ["schemas"]) => Route::Schemas,
         ("GET", ["schemas", kind @ ("ids" | "guids"), key, rest @ ..]) => {
             let aspect = match rest {
-                [] => Aspect::Whole,
+                [] => Aspect::Complete,
                 ["schema"] => Aspect::Text,
                 ["subjects"] => Aspect::Subjects,
                 ["versions"] => Aspect::Versions,
@@ -256,7 +256,7 @@ fn route(method: &str, base: &str, segments: &[&str]) -> Result<Option<Route>> {
         ("DELETE", ["subjects", name, "versions", number]) => Route::Delete(named(name)?, Some(version(number)?)),
         ("GET", ["subjects", name, "versions", number, rest @ ..]) => {
             let aspect = match rest {
-                [] => Aspect::Whole,
+                [] => Aspect::Complete,
                 ["schema"] => Aspect::Text,
                 ["referencedby"] => Aspect::ReferencedBy,
                 _ => return Ok(None),

@@ -139,10 +139,10 @@ pub fn read(image: &MetadataImage, request: &Request) -> Option<Reply> {
             candidates(&is_asked, names::context_of(&request.parameters.subject))
                 .find_map(|state| reads::schema(&state, request, key, *aspect).ok())
         }
-        Route::Version(subject, version @ Version::Number(number), Aspect::Whole) => {
+        Route::Version(subject, version @ Version::Number(number), Aspect::Complete) => {
             candidates(&|name| name.has_references, names::context_of(subject))
                 .filter(|state| state.referrers((subject.as_str().into(), *number)).next().is_some())
-                .find_map(|state| reads::version(&state, request, subject, *version, Aspect::Whole).ok())
+                .find_map(|state| reads::version(&state, request, subject, *version, Aspect::Complete).ok())
         }
         _ => None,
     }

@@ -112,7 +112,7 @@ pub fn record_names(response: &Value) -> Vec<String> {
         serde_json::from_str::<Value>(text).ok()
     };
     match response["schemaType"].as_str() {
-        Some("PROTOBUF") => match Parsed::of_answer(response) {
+        Some("PROTOBUF") => match Parsed::of_response(response) {
             Ok(Parsed::Protobuf(schema)) => schema.message_names().map(str::to_owned).collect(),
             _ => Vec::new(),
         },

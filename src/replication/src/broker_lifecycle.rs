@@ -61,7 +61,7 @@ pub enum End {
     /// No controller responds. This is normal for the last nodes when a cluster shuts down.
     NoController,
     /// The controller rejected the registration or the shutdown.
-    Refused(ApiError),
+    Rejected(ApiError),
 }
 
 /// The configured timeouts and intervals.
@@ -97,10 +97,10 @@ pub enum Question {
 /// The next action for the caller.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
-    /// Send this to the active controller, and report the result to [`BrokerLifecycle::answered`]. Any earlier request
-    /// is abandoned.
+    /// Send this to the active controller, and report the result to [`BrokerLifecycle::on_response`]. Any earlier
+    /// request is abandoned.
     Ask {
-        /// Identifies the request in [`BrokerLifecycle::answered`].
+        /// Identifies the request in [`BrokerLifecycle::on_response`].
         number: u64,
         question: Question,
         /// How long to wait for the response.
@@ -306,7 +306,7 @@ impl BrokerLifecycle {
             if now_ms < in_flight.until_ms {
                 return Step::Wait { ms: in_flight.until_ms - now_ms };
             }
-            self.answered(in_flight.number, Err(ApiError::bare(KafkaError::RequestTimedOut)), -1, now);
+            self.on_response(in_flight.number, Err(ApiError::bare(KafkaError::RequestTimedOut)), -1, now);
         }
         let (purpose, until_ms) = match self.phase {
             Phase::NotRunning | Phase::ShuttingDown => return Step::Nothing,
@@ -351,7 +351,7 @@ impl BrokerLifecycle {
 
     /// Applies the result of a request, REQUEST_TIMED_OUT if there was none. The response depends on the metadata up to
     /// `offset`.
-    pub fn answered(&mut self, number: u64, result: Result<Response, ApiError>, offset: i64, now: Now) {
+    pub fn on_response(&mut self, number: u64, result: Result<Response, ApiError>, offset: i64, now: Now) {
         // Ignore the response to an abandoned request.
         let Some(in_flight) = self.in_flight.take_if(|in_flight| in_flight.number == number) else { return };
         let now_ms = now.mono_ms;
@@ -381,7 +381,7 @@ impl BrokerLifecycle {
             (Purpose::ShutDown, Err(error)) if error.error == KafkaError::RequestTimedOut => {
                 self.end_with(End::NoController)
             }
-            (Purpose::ShutDown, result) => self.end_with(End::Refused(result.err().unwrap_or(unexpected))),
+            (Purpose::ShutDown, result) => self.end_with(End::Rejected(result.err().unwrap_or(unexpected))),
         }
     }
 
@@ -419,7 +419,7 @@ impl BrokerLifecycle {
         } else if !is_final && again_ms < self.register_until_ms {
             self.due_ms = again_ms;
         } else {
-            self.end_with(End::Refused(error));
+            self.end_with(End::Rejected(error));
         }
     }
 

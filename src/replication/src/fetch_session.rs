@@ -490,7 +490,7 @@ impl<H: Clone> FetchSessions<H> {
             watch: Arc::clone(&session.watch),
         };
         drop(locked);
-        if has_grown && !self.make_room(0, request.reader, moment.now) {
+        if has_grown && !self.free_memory(0, request.reader, moment.now) {
             // The client falls back to full fetches.
             self.close(session_id);
             return Err(NOT_FOUND);
@@ -619,7 +619,8 @@ impl<H: Clone> FetchSessions<H> {
         let bytes = session::bytes_for(size, context.partitions.iter().map(|it| it.partition.name_bytes()).sum());
         let reserve = |used: usize| Some(used + bytes).filter(|used| *used <= self.bytes_max);
         // If another session takes the memory in between, the client asks again with its next fetch.
-        if !self.make_room(bytes, context.reader, now) || self.bytes.fetch_update(Relaxed, Relaxed, reserve).is_err() {
+        if !self.free_memory(bytes, context.reader, now) || self.bytes.fetch_update(Relaxed, Relaxed, reserve).is_err()
+        {
             return None;
         }
         recount(&self.partitions, 0, size);

@@ -5,7 +5,7 @@
 //! - If the node cannot store or apply metadata, the same happens for all directories, and the node closes its
 //!   connections.
 //! - If the node has lost contact with both controllers and followers, it assumes that it is fenced. It rejects writes
-//!   ([`ReplicaHealth::refusal`]) and closes its connections.
+//!   ([`ReplicaHealth::rejection`]) and closes its connections.
 //! - If no in-sync follower can reach a leader, the leader proposes an ISR without itself ([`Followers::take_over`]).
 //!
 //! Owner: one broker task holds the [`Watchdog`], and samples the node every [`SAMPLE_INTERVAL_MS`] while it is busy.
@@ -38,7 +38,7 @@ const BLOCKED_SAMPLES: u64 = 4;
 const HANDOVER_SAMPLES: u64 = 4;
 
 /// Returns how long a disk or a follower may be unresponsive. A sync gets twice as long.
-pub fn patience_ms(session_ms: u64) -> u64 {
+pub fn stall_timeout_ms(session_ms: u64) -> u64 {
     (session_ms / 2).max(STALL_TIMEOUT_MS_MIN)
 }
 
@@ -154,10 +154,10 @@ pub struct Watchdog {
 }
 
 impl Watchdog {
-    /// `patience_ms` comes from [`patience_ms`].
-    pub fn new(patience_ms: u64) -> Watchdog {
+    /// `stall_timeout_ms` comes from [`stall_timeout_ms`].
+    pub fn new(stall_timeout_ms: u64) -> Watchdog {
         Watchdog {
-            stall_timeout_samples: patience_ms.div_ceil(SAMPLE_INTERVAL_MS),
+            stall_timeout_samples: stall_timeout_ms.div_ceil(SAMPLE_INTERVAL_MS),
             disks: Vec::new(),
             applying_after: None,
             applying: Streak::default(),
@@ -227,19 +227,19 @@ pub struct ReplicaHealth {
     /// The time since any follower fetched; `None` unless the replica leads followers.
     pub unfollowed_ms: Option<u64>,
     /// The limit for `unfollowed_ms`.
-    pub patience_ms: u64,
+    pub stall_timeout_ms: u64,
 }
 
 impl ReplicaHealth {
     /// Whether another replica has probably become the leader. This is false while followers still fetch: they know of
     /// no other leader, which suggests that no broker can reach the controllers.
     pub fn is_abandoned(&self) -> bool {
-        (self.is_cut_off || self.metadata_waits) && self.unfollowed_ms.is_some_and(|ms| ms > self.patience_ms)
+        (self.is_cut_off || self.metadata_waits) && self.unfollowed_ms.is_some_and(|ms| ms > self.stall_timeout_ms)
     }
 
     /// Returns the error for a producer if its records must not be appended. Both errors make a client refresh its
     /// metadata.
-    pub fn refusal(&self, acks: Acks) -> Option<KafkaError> {
+    pub fn rejection(&self, acks: Acks) -> Option<KafkaError> {
         // The next leader would be missing the records acknowledged here. With acks=all, replication prevents that.
         let may_be_lost = self.metadata_waits && self.unfollowed_ms.is_some() && acks == Acks::Leader;
         if self.is_out_of_service || may_be_lost {

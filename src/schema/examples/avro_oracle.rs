@@ -13,17 +13,17 @@ fn main() -> Result<(), Box<dyn Error>> {
     for line in std::io::stdin().lines() {
         let case: Value = serde_json::from_str(&line?)?;
         let (reader, writer) = (parse(&case["reader"]), parse(&case["writer"]));
-        let mut answer = json!({"reader": forms(&reader), "writer": forms(&writer)});
+        let mut response = json!({"reader": forms(&reader), "writer": forms(&writer)});
         if let (Ok(reader), Ok(writer)) = (&reader, &writer) {
             let differences = reader.differences(writer, &mut Work::default())?;
-            answer["rules"] = json!(differences.iter().map(|difference| difference.rule).collect::<BTreeSet<_>>());
+            response["rules"] = json!(differences.iter().map(|difference| difference.rule).collect::<BTreeSet<_>>());
         }
         if let (Ok(writer), Some(hex)) = (&writer, case["payload"].as_str()) {
             let bytes = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16));
             let decoded = writer.decode(&bytes.collect::<Result<Vec<u8>, _>>()?);
-            answer["decoded"] = json!(decoded.unwrap_or_else(|why| json!({"refused": why.0}).to_string()));
+            response["decoded"] = json!(decoded.unwrap_or_else(|why| json!({"refused": why.0}).to_string()));
         }
-        writeln!(out, "{answer}")?;
+        writeln!(out, "{response}")?;
     }
     Ok(out.flush()?)
 }

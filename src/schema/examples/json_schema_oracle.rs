@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 fn main() -> Result<(), Box<dyn Error>> {
     let mut out = BufWriter::new(stdout().lock());
     for line in stdin().lines() {
-        let answer = judge(&serde_json::from_str(&line?)?).unwrap_or_else(|Invalid(why)| json!({"invalid": why}));
-        writeln!(out, "{answer}")?;
+        let response = judge(&serde_json::from_str(&line?)?).unwrap_or_else(|Invalid(why)| json!({"invalid": why}));
+        writeln!(out, "{response}")?;
     }
     Ok(out.flush()?)
 }

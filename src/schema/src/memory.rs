@@ -55,14 +55,14 @@ pub enum Extent {
     /// Decoding stops soon after this size, and ignores the rest of the record.
     Start(usize),
     /// A larger record is an error.
-    Whole(usize),
+    Complete(usize),
 }
 
 impl Extent {
-    pub const ALL: Extent = Extent::Whole(DECODED_BYTES_MAX);
+    pub const ALL: Extent = Extent::Complete(DECODED_BYTES_MAX);
 
     pub fn bytes_max(self) -> usize {
-        let (Extent::Start(bytes) | Extent::Whole(bytes)) = self;
+        let (Extent::Start(bytes) | Extent::Complete(bytes)) = self;
         bytes
     }
 
@@ -70,7 +70,7 @@ impl Extent {
     pub(crate) fn stops(self, length: usize, coming: usize) -> bool {
         match self {
             Extent::Start(bytes) => length > bytes,
-            Extent::Whole(bytes) => length + coming > bytes,
+            Extent::Complete(bytes) => length + coming > bytes,
         }
     }
 

@@ -158,13 +158,13 @@ enum Word {
 /// Tokenizes like Java's `StreamTokenizer`. Errors give the position but never the text, which may be a password.
 #[derive(Clone)]
 struct Words<'a> {
-    whole: &'a str,
+    text: &'a str,
     rest: &'a str,
 }
 
 impl<'a> Words<'a> {
     fn new(text: &'a str) -> Words<'a> {
-        Words { whole: text, rest: text }
+        Words { text, rest: text }
     }
 
     fn module(&mut self) -> Parsed<Module> {
@@ -196,7 +196,7 @@ impl<'a> Words<'a> {
     }
 
     fn expected(&self, what: &'static str) -> ParseError {
-        let line = 1 + self.whole[..self.whole.len() - self.rest.len()].matches('\n').count();
+        let line = 1 + self.text[..self.text.len() - self.rest.len()].matches('\n').count();
         ParseError::Missing { expected: what, line }
     }
 

@@ -65,7 +65,7 @@ pub fn read(error: &ReadError) -> KafkaError {
 /// Returns the error code for a failed operation on a whole log.
 pub fn log(error: &LogError) -> KafkaError {
     match error {
-        LogError::Storage(_) | LogError::Unreadable(_) | LogError::Refused(_) => KafkaError::KafkaStorageError,
+        LogError::Storage(_) | LogError::Unreadable(_) | LogError::Rejected(_) => KafkaError::KafkaStorageError,
         LogError::InconsistentTopicId { .. } => KafkaError::InconsistentTopicId,
         LogError::AboveHighWatermark { .. } => KafkaError::OffsetOutOfRange,
         LogError::NegativeOffset { .. } | LogError::OffsetOverflow { .. } => KafkaError::OffsetOutOfRange,

@@ -104,7 +104,7 @@ async fn a_segment_is_present_only_if_all_its_objects_are_complete() {
         assert_eq!(store.is_empty_directory().await, Ok(true));
         for suffix in ["log", "indexes", "rsm-manifest"] {
             store.copy(&segment, &data).await.unwrap();
-            assert_eq!(store.presence(&segment).await, Ok(Presence::Whole));
+            assert_eq!(store.presence(&segment).await, Ok(Presence::Complete));
             let name = "t-AAAAAAAAAAAAAAAAAAAAAQ/3/00000000000000000040-AAAAAAAAAAAAAAAAAAAAAg";
             let path = dir.path().join(name).with_extension(suffix);
             std::fs::write(&path, "cut").unwrap();

@@ -185,8 +185,8 @@ fn print_consequences(name: &str, gone: &[Range<i64>], leader: &LostOffsetsRespo
 
 fn is_confirmed() -> bool {
     outln!("Give up these offsets? Type yes, or use --yes:");
-    let mut answer = String::new();
-    std::io::stdin().read_line(&mut answer).is_ok() && ["yes", "y"].contains(&answer.trim().to_lowercase().as_str())
+    let mut response = String::new();
+    std::io::stdin().read_line(&mut response).is_ok() && ["yes", "y"].contains(&response.trim().to_lowercase().as_str())
 }
 
 fn describe(log: &LostOffsetsResponse) -> String {

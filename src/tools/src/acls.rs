@@ -239,10 +239,10 @@ async fn remove(client: &Client, options: &Options) -> Outcome {
         };
         if !options.has("force") {
             outln!("Are you sure you want to {what} resource filter `{}`? (y/n)", format_pattern(pattern));
-            let Some(Ok(answer)) = std::io::stdin().lines().next() else {
+            let Some(Ok(response)) = std::io::stdin().lines().next() else {
                 return Err(Exception::illegal_state("Cannot ask for confirmation: use --force").into());
             };
-            if !answer.eq_ignore_ascii_case("y") {
+            if !response.eq_ignore_ascii_case("y") {
                 continue;
             }
         }

@@ -152,9 +152,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_failed_first_connection_has_the_cause_for_each_address() {
-        let ((_socket, refused), closing) = (refusing(), responding(0, &[]).await);
-        let message = connect("test", &format!("{refused},{closing}"), None, |_, _| ()).await.unwrap_err().message;
-        let causes = [format!("{refused} cannot be reached from here ("), format!("{closing} accepts connections but")];
+        let ((_socket, rejected), closing) = (refusing(), responding(0, &[]).await);
+        let message = connect("test", &format!("{rejected},{closing}"), None, |_, _| ()).await.unwrap_err().message;
+        let causes =
+            [format!("{rejected} cannot be reached from here ("), format!("{closing} accepts connections but")];
         assert!(causes.iter().all(|it| message.contains(it)) && message.contains("security.protocol"), "{message}");
     }
 
@@ -166,8 +167,8 @@ mod tests {
 
     #[tokio::test]
     async fn one_working_bootstrap_address_is_enough() {
-        let ((_socket, refused), closing) = (refusing(), responding(0, &[]).await);
-        let servers = format!("{refused},{closing},{}", responding(0, &API_VERSIONS_RESPONSE).await);
+        let ((_socket, rejected), closing) = (refusing(), responding(0, &[]).await);
+        let servers = format!("{rejected},{closing},{}", responding(0, &API_VERSIONS_RESPONSE).await);
         assert_eq!(connect("test", &servers, None, |_, _| ()).await.err().map(|error| error.message), None);
     }
 }

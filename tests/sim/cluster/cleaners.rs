@@ -94,7 +94,7 @@ impl World {
             seen.last_stable_offset = seen.high_watermark;
         }
         let candidate = Candidate::of(&seen, log.config(), replica.cleaned_to, now.wall_ms);
-        let candidate = self.unless_damaged(id, key, candidate)?.filter(|candidate| candidate.cleanable_bytes > 0);
+        let candidate = self.unless_corrupt(id, key, candidate)?.filter(|candidate| candidate.cleanable_bytes > 0);
         if candidate.is_some() {
             self.note_cleaning(id, key)?;
         }

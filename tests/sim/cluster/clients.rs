@@ -19,7 +19,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// A producer's request timeout.
-const PATIENCE_MS: u64 = 700;
+const REQUEST_TIMEOUT_MS: u64 = 700;
 /// The number of batches that a producer may have in flight.
 const INFLIGHT_MAX: usize = 4;
 /// The minimum age of a record that may be deleted. Retries of a younger one may still be in flight.
@@ -165,7 +165,7 @@ impl World {
         let (arrival, acks) = (producer.arrival, producer.acks);
         let purpose = Purpose::Produce { producer: n, payload, connection };
         // With acks=0 the request gets correlation id 0, whose response is ignored.
-        let token = if acks.is_some() { self.wait_for(CLIENTS, purpose, PATIENCE_MS) } else { 0 };
+        let token = if acks.is_some() { self.wait_for(CLIENTS, purpose, REQUEST_TIMEOUT_MS) } else { 0 };
         // A connection keeps messages in order, and delivers nothing after a lost one.
         let Some(last) = arrival else { return };
         let arrival = last.max(self.now + delay);
@@ -367,7 +367,7 @@ impl World {
         match result {
             Err(Stop::Disk(_)) if self.machine(leader).disk.is_stopped() => self.die(leader),
             result => {
-                self.unless_refused(leader, key, result)?;
+                self.unless_rejected(leader, key, result)?;
             }
         }
         self.saw("records deleted");

@@ -29,9 +29,9 @@ impl Kind for GroupCoordinator {
         &mut process.groups
     }
 
-    fn answered(world: &mut World, id: i32, key: Key, token: RequestToken, response: GroupResponse) -> Run {
-        world.group_answered(key, token, &response);
-        world.offsets_answered(id, token, &response)
+    fn on_response(world: &mut World, id: i32, key: Key, token: RequestToken, response: GroupResponse) -> Run {
+        world.on_group_response(key, token, &response);
+        world.on_offsets_response(id, token, &response)
     }
 
     fn settled(world: &mut World, id: i32) -> Run {
@@ -127,9 +127,9 @@ impl World {
             let is_by_name = bug == Some(Bug::OffsetsInherited);
             let request = fetch_request(topic, if is_by_name { ZERO_UUID } else { topic_id });
             let response = coordinator.shard.state().offset_fetch(&request);
-            let told =
+            let returned =
                 response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.offset).next();
-            return self.check_offset(id, topic_id, told.filter(|offset| *offset != INVALID_OFFSET));
+            return self.check_offset(id, topic_id, returned.filter(|offset| *offset != INVALID_OFFSET));
         };
         let token = self.group.next_token();
         self.group.asked.insert(token, (topic_id, offset));
@@ -141,7 +141,7 @@ impl World {
     }
 
     /// Checks a response with a topic's committed offset, or with none.
-    fn check_offset(&mut self, id: i32, topic_id: Uuid, told: Option<i64>) -> Run {
+    fn check_offset(&mut self, id: i32, topic_id: Uuid, returned: Option<i64>) -> Run {
         let Some(coordinator) = &self.process(id)?.groups else { return Ok(()) };
         let (key, end) = (coordinator.key, coordinator.shard.end_offset());
         let Some(replica) = self.process(id)?.replicas.get_mut(&key) else { return Ok(()) };
@@ -155,16 +155,16 @@ impl World {
         }
         let nothing = Committed { history: log.history, ..Committed::default() };
         let known = self.group.topics.get(&topic_id).unwrap_or(&nothing);
-        let is_open = told.is_some_and(|offset| known.open.contains(&offset));
+        let is_open = returned.is_some_and(|offset| known.open.contains(&offset));
         ensure!(
-            told == known.acked || is_open || known.history != log.history,
-            "{id} returns offset {told:?}, the group has committed {known:?}"
+            returned == known.acked || is_open || known.history != log.history,
+            "{id} returns offset {returned:?}, the group has committed {known:?}"
         );
         self.saw("offset told");
         Ok(())
     }
 
-    fn group_answered(&mut self, key: Key, token: RequestToken, response: &GroupResponse) {
+    fn on_group_response(&mut self, key: Key, token: RequestToken, response: &GroupResponse) {
         let Some((topic, offset)) = self.group.asked.remove(&token) else { return };
         let GroupResponse::OffsetCommit(response) = response else { return };
         if response.topics.iter().flat_map(|topic| &topic.partitions).all(|(_, error)| error.is_none()) {

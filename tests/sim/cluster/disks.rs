@@ -10,7 +10,7 @@ use ottla_base::storage::SimStorage;
 use ottla_base::storage::sim::Bounds;
 use ottla_replication::broker_lifecycle::Directories;
 use ottla_storage::log::StorageError;
-use ottla_storage::log_dirs::{Outcome, has_room};
+use ottla_storage::log_dirs::{Outcome, has_space};
 use ottla_storage::log_manager::{ByDirectory, FailedLog, unopened};
 use std::path::Path;
 
@@ -46,8 +46,8 @@ impl Machine {
 
 impl World {
     /// Starts a shortage of disk space or file descriptors on a machine.
-    pub fn lack(&mut self) {
-        self.after(100, 600, Event::Lack);
+    pub fn start_shortage(&mut self) {
+        self.after(100, 600, Event::Shortage);
         let (id, ms) = (self.any(), 200 + self.rng.below(2_000));
         let (is_full, left) = (self.rng.one_in(2), self.rng.below(40));
         let until = self.now + ms;
@@ -106,7 +106,7 @@ impl World {
     /// Runs a metadata write without resource limits. If it overfills the disk, the metadata thread then stalls until
     /// space is available, as in `controller::disk_retry`. Waiting for file descriptors is not simulated, because the
     /// thread rarely opens files.
-    pub fn patiently<T>(&mut self, id: i32, act: impl FnOnce(&mut World) -> T) -> T {
+    pub fn without_limits<T>(&mut self, id: i32, act: impl FnOnce(&mut World) -> T) -> T {
         let unhindered = self.machine(id).unhindered();
         let result = act(self);
         drop(unhindered);
@@ -125,12 +125,12 @@ impl World {
         let broker = machine.process.as_mut().filter(|_| machine.is_broker);
         if broker.is_some_and(|process| process.directories.set_metadata_waits(waits)) {
             // This call fails only if the machine has no process.
-            let _ = self.tell_of_directories(id);
+            let _ = self.report_full_directories(id);
         }
     }
 
     /// Handles a failed disk operation. Returns an error unless the cause is transient.
-    pub fn refused(&mut self, id: i32, directory: usize, error: StorageError) -> Run {
+    pub fn rejected(&mut self, id: i32, directory: usize, error: StorageError) -> Run {
         if !error.passes() || self.machine(id).disk.is_stopped() {
             return Err(Stop::Disk(error));
         }
@@ -138,7 +138,7 @@ impl World {
         let outcome = self.process(id)?.directories.on_error(Path::new(LOG_DIRS[directory]), &error);
         if outcome == Outcome::BecameFull {
             self.saw("disk full");
-            self.tell_of_directories(id)?;
+            self.report_full_directories(id)?;
         }
         self.probe_later(id)
     }
@@ -152,24 +152,24 @@ impl World {
         let done = replica.partition.fail();
         self.unload_coordinator(id, key)?;
         self.note(id, || format!("gives up its log of {}", replica.name.0));
-        self.answer_producers(id, key, done)?;
+        self.respond_to_producers(id, key, done)?;
         self.probe_later(id)
     }
 
     /// Returns the result of an operation on a replica's log, or `None` after a transient disk error.
-    pub fn unless_refused<T>(&mut self, id: i32, key: Key, result: Run<T>) -> Run<Option<T>> {
+    pub fn unless_rejected<T>(&mut self, id: i32, key: Key, result: Run<T>) -> Run<Option<T>> {
         let directory = self.machine(id).replica(key).map_or(0, |replica| replica.directory);
         match result {
-            Err(Stop::Disk(error)) => self.refused(id, directory, error).map(|()| None),
+            Err(Stop::Disk(error)) => self.rejected(id, directory, error).map(|()| None),
             result => result.map(Some),
         }
     }
 
-    pub fn all_refused(&mut self, id: i32, errors: ByDirectory<StorageError>) -> Run {
-        errors.into_iter().try_for_each(|(directory, error)| self.refused(id, directory, error))
+    pub fn all_rejected(&mut self, id: i32, errors: ByDirectory<StorageError>) -> Run {
+        errors.into_iter().try_for_each(|(directory, error)| self.rejected(id, directory, error))
     }
 
-    pub fn tell_of_directories(&mut self, id: i32) -> Run {
+    pub fn report_full_directories(&mut self, id: i32) -> Run {
         if self.bug == Some(Bug::FullUntold) {
             return Ok(());
         }
@@ -195,23 +195,23 @@ impl World {
         process.is_probing = false;
         let mut is_over = false;
         for (directory, dir) in LOG_DIRS.iter().map(Path::new).enumerate() {
-            if process.is_full(directory) && bug != Some(Bug::FullForGood) && has_room(&disk, dir).is_ok() {
-                is_over |= process.directories.on_room(dir);
+            if process.is_full(directory) && bug != Some(Bug::FullForGood) && has_space(&disk, dir).is_ok() {
+                is_over |= process.directories.on_space_available(dir);
             }
         }
         if is_over {
             self.note(id, || "has room again".into());
             self.saw("room again");
-            self.tell_of_directories(id)?;
+            self.report_full_directories(id)?;
         }
         let process = self.process(id)?;
-        if is_over || process.failed.values().any(|failed| failed.lacked && bug != Some(Bug::OpenedOnce)) {
+        if is_over || process.failed.values().any(|failed| failed.is_shortage && bug != Some(Bug::OpenedOnce)) {
             let image = process.image.clone();
             let local = unopened(&process.failed, id, &image);
             self.take_roles(id, &local, &image)?;
         }
         let process = self.process(id)?;
-        if !process.directories.full_ids().is_empty() || process.failed.values().any(|failed| failed.lacked) {
+        if !process.directories.full_ids().is_empty() || process.failed.values().any(|failed| failed.is_shortage) {
             self.probe_later(id)?;
         }
         Ok(())

@@ -96,7 +96,7 @@ impl World {
     /// Restarts a machine with an empty disk, unless a majority of the voters would then be without data.
     fn lose_disk(&mut self, id: i32) {
         let is_voter = self.machine(id).is_voter();
-        if is_voter && self.machines.iter().any(|m| m.is_voter() && m.id != id && !m.is_whole) {
+        if is_voter && self.machines.iter().any(|m| m.is_voter() && m.id != id && !m.is_intact) {
             return;
         }
         self.saw("disk lost");
@@ -118,7 +118,7 @@ impl World {
         machine.process = None;
         machine.disk = SimStorage::new();
         machine.histories.clear();
-        machine.is_whole = false;
+        machine.is_intact = false;
         machine.metadata_end = 0;
         if !keeps_id {
             machine.directory_id = directory_id;

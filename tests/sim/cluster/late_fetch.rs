@@ -80,7 +80,7 @@ impl World {
         machine.shortage_until = until;
         machine.disk.set_capacity(Some(machine.disk.used()));
         self.at(until, Event::Relieve(id));
-        self.refused(id, 0, StorageError::DiskFull { path: LOG_DIR.into() })
+        self.rejected(id, 0, StorageError::DiskFull { path: LOG_DIR.into() })
     }
 
     /// Writes for `LAG_MS`, and checks that the leader commits each append within `COMMIT_MS`.

@@ -80,9 +80,9 @@ pub struct Machine {
     /// The logs that were lost with a disk, each with the value of `life` at that time.
     pub lost: BTreeMap<Key, u32>,
     /// The logs that were recreated for existing partitions and have not caught up yet.
-    pub anew: BTreeSet<Key>,
+    pub recreated: BTreeSet<Key>,
     /// Whether the machine has been a quorum member with its current disk.
-    pub is_whole: bool,
+    pub is_intact: bool,
     /// The end offset of the metadata that it has published.
     pub metadata_end: i64,
 }
@@ -134,11 +134,11 @@ pub struct Process {
     /// Whether a retry of failed operations is scheduled.
     pub is_probing: bool,
     /// The logs that were missing at startup and have not been reported to the controller yet.
-    pub made_anew: RecreatedLogs,
+    pub recreated: RecreatedLogs,
     /// The replica directories to report to the controller.
     pub places: BTreeMap<Key, Uuid>,
     /// The replica directories that cannot be reported until `metadata.version` is raised.
-    pub untold: BTreeMap<Key, Uuid>,
+    pub unreported: BTreeMap<Key, Uuid>,
     pub replicas: BTreeMap<Key, Replica>,
     pub groups: Option<Coordinator<GroupCoordinator>>,
     /// Deleted topics whose offsets the group coordinator must remove once it has loaded.
@@ -200,8 +200,8 @@ impl Machine {
             is_slow: false,
             histories: BTreeMap::new(),
             lost: BTreeMap::new(),
-            anew: BTreeSet::new(),
-            is_whole: false,
+            recreated: BTreeSet::new(),
+            is_intact: false,
             metadata_end: 0,
         }
     }
@@ -275,8 +275,8 @@ impl World {
         let disk = self.machine(id).disk.clone();
         let scan = scan_log_dir(&disk, Path::new(LOG_DIR)).map_err(Stop::disk)?;
         let (logs, mut found) = LogManager::start(&disk, [(Path::new(LOG_DIR), Some(&scan))])?;
-        let made_anew = RecreatedLogs::open(&disk, LOG_DIR)?;
-        found.logs.iter_mut().for_each(|(name, log)| log.was_missing = made_anew.contains(name));
+        let recreated = RecreatedLogs::open(&disk, LOG_DIR)?;
+        found.logs.iter_mut().for_each(|(name, log)| log.was_missing = recreated.contains(name));
         for path in found.deleted {
             disk.remove_dir_all(&path)?;
         }
@@ -307,9 +307,9 @@ impl World {
             directories: LogDirs::new([(LOG_DIR.into(), Some(self.machine(id).directory_id))]),
             failed: BTreeMap::new(),
             is_probing: false,
-            made_anew,
+            recreated,
             places: BTreeMap::new(),
-            untold: BTreeMap::new(),
+            unreported: BTreeMap::new(),
             replicas: BTreeMap::new(),
             groups: None,
             deleted: Vec::new(),
@@ -416,13 +416,19 @@ impl World {
         Ok(())
     }
 
-    pub fn life_answered(&mut self, id: i32, number: u64, result: Result<Response, ApiError>, offset: i64) -> Run {
+    pub fn on_lifecycle_response(
+        &mut self,
+        id: i32,
+        number: u64,
+        result: Result<Response, ApiError>,
+        offset: i64,
+    ) -> Run {
         match result.as_ref().map_err(|error| error.error) {
             Err(KafkaError::DuplicateBrokerRegistration) => self.saw("registration refused"),
             Err(KafkaError::StaleBrokerEpoch) => self.saw("heartbeat refused"),
             _ => {}
         }
-        self.with_life(id, |life, now| life.answered(number, result, offset, now))
+        self.with_life(id, |life, now| life.on_response(number, result, offset, now))
     }
 
     /// Stops the process if the broker lifecycle has ended.
@@ -454,7 +460,7 @@ impl World {
             let flushed = request.run();
             let Some(directory) = self.machine(id).replica(key).map(|replica| replica.directory) else { continue };
             if let Err(source) = flushed {
-                self.refused(id, directory, StorageError::Io { path: LOG_DIRS[directory].into(), source })?;
+                self.rejected(id, directory, StorageError::Io { path: LOG_DIRS[directory].into(), source })?;
                 self.process(id)?.flushes.push((key, request));
                 continue;
             }
@@ -472,7 +478,7 @@ impl World {
             }
         }
         self.checkpoint(id, &[Checkpoint::HighWatermark])?;
-        self.process(id)?.replicas.values_mut().for_each(|replica| replica.partition.note_in_sync());
+        self.process(id)?.replicas.values_mut().for_each(|replica| replica.partition.note_isr_membership());
         self.note_checkpoint(id);
         match self.rng.below(4) {
             0 => self.checkpoint(id, &[Checkpoint::LogStart, Checkpoint::RecoveryPoint])?,
@@ -499,7 +505,7 @@ impl World {
             partition.delete_old_segments(now)?;
             Ok((Vec::new(), ()))
         });
-        self.unless_refused(id, key, deleted).map(|_| ())
+        self.unless_rejected(id, key, deleted).map(|_| ())
     }
 
     /// Writes the current state to the checkpoints.
@@ -509,7 +515,7 @@ impl World {
         let (replicas, rest) = (&process.replicas, process.rest());
         let logs = || replicas.values().map(|replica| (&replica.name, replica.directory, replica.partition.log()));
         let errors = process.logs.checkpoint(&disk, which, |checkpoint| rest.with(logs(), checkpoint));
-        self.all_refused(id, errors)
+        self.all_rejected(id, errors)
     }
 
     // ---- shutdown ----

@@ -249,17 +249,17 @@ fn explore(load: Load, expected: &[&str]) {
 }
 
 #[test]
-fn a_cluster_keeps_what_it_answered_whatever_happens_and_recovers() {
+fn a_cluster_keeps_what_it_acknowledged_whatever_happens_and_recovers() {
     explore(Load::Plain, EVERYTHING);
 }
 
 #[test]
-fn transactions_are_seen_whole_and_once_whatever_happens_and_none_hangs() {
+fn transactions_are_seen_complete_and_once_whatever_happens_and_none_hangs() {
     explore(Load::Transactions, transactions::EVERYTHING);
 }
 
 #[test]
-fn one_whole_replica_is_enough_and_the_others_heal() {
+fn one_intact_replica_is_enough_and_the_others_heal() {
     explore(Load::Damage, damage::EVERYTHING);
 }
 

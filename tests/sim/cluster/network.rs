@@ -244,13 +244,13 @@ impl World {
         }
         match message {
             Message::Raft(bytes) => self.hear(to, &bytes),
-            Message::Reply(token, reply) => self.answered(token, reply),
+            Message::Reply(token, reply) => self.on_response(token, reply),
             Message::Call(token, call) => match call {
                 Call::Decide(request) => self.decide(to, from, token, &request),
                 Call::Observe(question) => self.show_metadata(to, from, token, question, true),
                 Call::ReadSnapshot(id) => self.show_snapshot(to, from, token, id),
                 Call::Fetch(request) => self.serve_follower(to, from, token, request),
-                Call::LogRange(key, epoch) => self.tell_range(to, from, token, key, epoch),
+                Call::LogRange(key, epoch) => self.return_range(to, from, token, key, epoch),
                 Call::Produce(key, batch, acks) => self.take_batch(to, token, key, &batch, acks),
                 Call::Group(topic, offset) => self.coordinate(to, topic, offset),
                 Call::Transact(request) => self.serve_transaction(to, Asked { from, token, request }),

@@ -44,7 +44,7 @@ const BROKEN_MS: u64 = 400;
 /// Raft's heartbeat interval and election timeout. After the timeout, an unresponsive leader has been replaced.
 const HEARTBEAT_MS: u64 = 100;
 const DEPOSED_MS: u64 = 20 * HEARTBEAT_MS;
-const LIMITS: Limits = Limits { answer_ms: 300, deposed_ms: 2 * DEPOSED_MS };
+const LIMITS: Limits = Limits { response_ms: 300, deposed_ms: 2 * DEPOSED_MS };
 /// The maximum wait of a metadata fetch.
 const SHOW_MS: u64 = 30;
 /// How long a sync of a slow disk takes, at most.
@@ -155,7 +155,7 @@ impl World {
         act: impl FnOnce(&mut ControllerCore, Now) -> Result<T, ControllerError>,
     ) -> Run<T> {
         let now = self.clock(id);
-        self.patiently(id, |world| {
+        self.without_limits(id, |world| {
             let core = world.process(id)?.core.as_mut();
             let core = core.ok_or(Stop::Violation(format!("machine {id} has no controller")))?;
             core.node().count_idle_ticks(now);
@@ -207,7 +207,7 @@ impl World {
             self.metadata_committed(id, batch.base_offset, &batch.bytes)?;
         }
         self.check_controller(id)?;
-        self.tell_log(id)?;
+        self.publish_log(id)?;
         for message in outputs.messages {
             self.send_to_voter(id, &message)?;
         }
@@ -233,7 +233,7 @@ impl World {
 
     /// Syncs the controller's writes, and resumes the work that waited for them.
     pub fn sync(&mut self, id: i32, sync: &NodeSync) -> Run {
-        self.patiently(id, |_| sync.run())?;
+        self.without_limits(id, |_| sync.run())?;
         self.with_core(id, |core, now| core.synced(sync, now))?;
         self.drive(id)
     }
@@ -247,11 +247,11 @@ impl World {
         if is_snapshot {
             self.saw("snapshot of metadata sent");
         }
-        let is_told = is_snapshot || !is_sent && self.rng.one_in(2);
+        let is_reported = is_snapshot || !is_sent && self.rng.one_in(2);
         self.with_core(id, |core, _| {
             match is_snapshot {
                 true => core.snapshot_sent(to, is_sent),
-                false if is_told => core.unreachable(to),
+                false if is_reported => core.unreachable(to),
                 false => {}
             }
             Ok(())
@@ -276,7 +276,7 @@ impl World {
             ensure!(!is_active, "controller {id} decides and does not lead");
         }
         let is_member = core.node().standing() == VoterStatus::Member && last > 20;
-        machine.is_whole |= is_member;
+        machine.is_intact |= is_member;
         Ok(())
     }
 
@@ -292,8 +292,8 @@ impl World {
             && let Request::AlterPartition(asked) = request
             && self.with_core(id, |core, _| Ok(core.is_active()))?
         {
-            let answer = self.agree_alone(id, asked)?;
-            self.reply(id, from, token, answer);
+            let response = self.agree_alone(id, asked)?;
+            self.reply(id, from, token, response);
         }
         self.with_core(id, |core, now| core.request(token, request, now))?;
         self.process(id)?.deciding.insert(token, from);
@@ -327,7 +327,7 @@ impl World {
         if self.now >= ask.until {
             return self.decided(id, ask.wish, Err(ApiError::bare(KafkaError::RequestTimedOut)), -1);
         }
-        let patience = BROKEN_MS.min(ask.until - self.now);
+        let timeout = BROKEN_MS.min(ask.until - self.now);
         let process = self.process(id)?;
         let active = match &mut process.core {
             Some(core) => core.node().leader_id(),
@@ -336,11 +336,11 @@ impl World {
         let request = ask.request.clone();
         match active {
             Some(active) if active == id => {
-                let token = self.wait_for(id, Purpose::Ask(Box::new(ask)), patience);
+                let token = self.wait_for(id, Purpose::Ask(Box::new(ask)), timeout);
                 self.decide(id, id, token, &request)
             }
             Some(active) => {
-                self.call(id, active, Call::Decide(request), Purpose::Ask(Box::new(ask)), patience);
+                self.call(id, active, Call::Decide(request), Purpose::Ask(Box::new(ask)), timeout);
                 Ok(())
             }
             None => {
@@ -350,7 +350,7 @@ impl World {
         }
     }
 
-    pub fn controller_answered(&mut self, id: i32, ask: Ask, reply: Reply) -> Run {
+    pub fn on_controller_response(&mut self, id: i32, ask: Ask, reply: Reply) -> Run {
         match reply {
             Reply::Decided(Err(error), _) if error.error == KafkaError::NotController => {
                 self.saw("wrong controller asked");
@@ -367,9 +367,11 @@ impl World {
 
     fn decided(&mut self, id: i32, wish: Wish, result: Result<Response, ApiError>, offset: i64) -> Run {
         match wish {
-            Wish::Live(number) => self.life_answered(id, number, result, offset),
-            Wish::Isr(proposals) => self.isr_answered(id, proposals, result),
-            Wish::Directories(untold, made_anew) => self.directories_told(id, untold, &made_anew, result),
+            Wish::Live(number) => self.on_lifecycle_response(id, number, result, offset),
+            Wish::Isr(proposals) => self.on_isr_response(id, proposals, result),
+            Wish::Directories(unreported, recreated) => {
+                self.on_directories_reported(id, unreported, &recreated, result)
+            }
             Wish::Fence => Ok(()),
             Wish::Administer(what) => self.administered(what, result),
         }
@@ -412,7 +414,7 @@ impl World {
     }
 
     /// Updates the part of its log that a controller publishes.
-    fn tell_log(&mut self, id: i32) -> Run {
+    fn publish_log(&mut self, id: i32) -> Run {
         let last_poll = self.process(id)?.last_poll.clone();
         let is_blind = self.bug == Some(Bug::LeadsWhileHeldUp);
         let shown = self.with_core(id, |core, now| {
@@ -455,20 +457,20 @@ impl World {
 
     pub fn show_snapshot(&mut self, id: i32, from: i32, token: u64, snapshot: SnapshotId) -> Run {
         let path = metadata_partition_dir(Path::new(LOG_DIR)).join(snapshot.file_name());
-        let answer = match self.machine(id).disk.read(&path) {
+        let response = match self.machine(id).disk.read(&path) {
             Ok(bytes) => Reply::Snapshot(snapshot, bytes.into()),
             Err(_) => Reply::Refused,
         };
-        self.reply(id, from, token, answer);
+        self.reply(id, from, token, response);
         Ok(())
     }
 
     pub fn observed(&mut self, id: i32, reply: Reply) -> Run {
         let now = self.clock(id);
-        let followed = self.patiently(id, |world| -> Run<Result<(), ObserverError>> {
+        let followed = self.without_limits(id, |world| -> Run<Result<(), ObserverError>> {
             let Some(following) = &mut world.process(id)?.following else { return Ok(Ok(())) };
             let followed = match reply {
-                Reply::Metadata(answer) => following.answered(answer, now),
+                Reply::Metadata(response) => following.on_response(response, now),
                 Reply::Snapshot(snapshot, bytes) => following.took_snapshot(snapshot, &bytes, now),
                 _ => {
                     following.failed(now);

@@ -7,7 +7,7 @@ use super::network::{Ask, Key, Wish};
 use super::replication::Replica;
 use super::transactions::STATE;
 use super::world::{Task, World};
-use super::{Load, Run, Stop, TOPICS, damage};
+use super::{Load, Run, Stop, TOPICS, impact};
 use crate::node::{Place, settle_gone};
 use ottla_base::errors::ApiError;
 use ottla_base::errors::KafkaError;
@@ -92,7 +92,7 @@ impl World {
         let (disk, epoch) = (self.machine(id).disk.clone(), self.process(id)?.epoch);
         if is_first {
             let errors = self.process(id)?.logs.enter(&disk);
-            self.all_refused(id, errors)?;
+            self.all_rejected(id, errors)?;
         }
         self.apply(id, &image, &changes)?;
         if is_first && bug == Some(Bug::CleanShutdownKept) {
@@ -106,8 +106,8 @@ impl World {
         self.process(id)?.image = Arc::clone(&image);
         self.coordinator_learns(id, &changes)?;
         self.follow_level(id, &image)?;
-        let has_made_anew = !self.process(id)?.made_anew.is_all_reported();
-        self.with_life(id, |life, _| life.applied(&image, has_made_anew))
+        let has_recreated = !self.process(id)?.recreated.is_all_reported();
+        self.with_life(id, |life, _| life.applied(&image, has_recreated))
     }
 
     fn apply(&mut self, id: i32, image: &Arc<MetadataImage>, changes: &Changes) -> Run {
@@ -171,7 +171,7 @@ impl World {
             self.follows_from_now_on(id, key, leader)?;
         }
         let disk = self.machine(id).disk.clone();
-        self.process(id)?.made_anew.write_cut_short(&disk).or_else(|error| self.refused(id, 0, error))
+        self.process(id)?.recreated.write_truncated(&disk).or_else(|error| self.rejected(id, 0, error))
     }
 
     /// Opens or creates the log of a local partition. Returns false after a transient failure.
@@ -202,9 +202,9 @@ impl World {
             rng,
             ..OpenParams::default()
         };
-        let anew = KnownLog { is_new: true, was_missing: is_first, ..KnownLog::default() };
+        let recreated = KnownLog { is_new: true, was_missing: is_first, ..KnownLog::default() };
         let had_failed = process.failed.get(&key).map(|failed| failed.known);
-        let mut known = had_failed.or(process.found.remove(&name)).unwrap_or(anew);
+        let mut known = had_failed.or(process.found.remove(&name)).unwrap_or(recreated);
         let high_watermark = known.high_watermark;
         if bug == Some(Bug::RecoveryPointAhead) && known.clean {
             known.recovery_point += 1;
@@ -222,7 +222,7 @@ impl World {
             config: LogConfig { compact, ..config.clone() },
             dir: Path::new(LOG_DIRS[known.directory]),
             known,
-            made_anew: Some(&mut process.made_anew),
+            recreated: Some(&mut process.recreated),
             keeps_names: false,
         };
         let opened = place.open(&mut process.logs, &disk, params, now, &mut rng);
@@ -237,7 +237,7 @@ impl World {
             Err(error) => {
                 self.not_opened(id, change, FailedLog::unopened(Arc::clone(&change.topic), known, &error))?;
                 match Stop::from(error) {
-                    Stop::Disk(error) => self.refused(id, known.directory, error)?,
+                    Stop::Disk(error) => self.rejected(id, known.directory, error)?,
                     stop => return Err(stop),
                 }
                 return Ok(false);
@@ -254,13 +254,13 @@ impl World {
         }
         let process = self.process(id)?;
         process.failed.remove(&key);
-        if change.partition.replicas.len() > 1 && known.is_cut_short(&log) && bug != Some(Bug::ShortLogUntold) {
+        if change.partition.replicas.len() > 1 && known.is_truncated(&log) && bug != Some(Bug::ShortLogUntold) {
             known.was_missing = true;
-            process.made_anew.found_cut_short(name.clone());
+            process.recreated.found_truncated(name.clone());
         }
         if known.was_missing {
-            process.made_anew.must_report(key);
-            self.machine(id).anew.insert(key);
+            process.recreated.must_report(key);
+            self.machine(id).recreated.insert(key);
         }
         let process = self.process(id)?;
         let min_isr = min_isr(image, &name.0);
@@ -270,8 +270,8 @@ impl World {
         partition.allow_unclean_election(may_be_unclean || bug == Some(Bug::FollowerGivesWay));
         process.replicas.insert(key, Replica::new(name, known.directory, partition));
         let at = change.partition.replicas.iter().position(|replica| *replica == id);
-        let is_told = at.and_then(|at| change.partition.directories.get(at)) == Some(&directory);
-        if known.was_missing || had_failed.is_some() || !is_told {
+        let is_reported = at.and_then(|at| change.partition.directories.get(at)) == Some(&directory);
+        if known.was_missing || had_failed.is_some() || !is_reported {
             self.assign(id, key, directory)?;
         }
         Ok(true)
@@ -284,7 +284,7 @@ impl World {
         self.saw("log not opened");
         let is_believed_lost = change.partition.directory(id) == Some(DIRECTORY_LOST);
         if (failed.is_news(before.as_ref()) || !is_believed_lost) && change.partition.replicas.len() > 1 {
-            self.process(id)?.made_anew.not_opened(key, &failed.known);
+            self.process(id)?.recreated.not_opened(key, &failed.known);
             self.assign(id, key, DIRECTORY_LOST)?;
         }
         Ok(())
@@ -308,7 +308,7 @@ impl World {
         let (path, directory) = (replica.partition.log().dir(), replica.directory);
         drop(replica);
         let errors = settle_gone(&mut self.process(id)?.logs, &disk, directory, &name, false);
-        self.all_refused(id, errors)?;
+        self.all_rejected(id, errors)?;
         if kind == DirKind::Stray {
             self.note(id, || format!("sets its replica of {} aside", name.0));
             self.saw("stray replica set aside");
@@ -316,12 +316,12 @@ impl World {
             self.may_delete(id, key)?;
             // The next startup removes the remaining files.
             if let Err(error) = disk.remove_dir_all(&path) {
-                self.refused(id, directory, StorageError::new(path, error))?;
+                self.rejected(id, directory, StorageError::new(path, error))?;
             }
             self.note(id, || format!("removes its replica of {}", name.0));
             self.saw("replica removed");
         }
-        self.answer_producers(id, key, done)
+        self.respond_to_producers(id, key, done)
     }
 
     /// Sets aside the logs that no longer belong to any topic.
@@ -341,7 +341,7 @@ impl World {
         }
         put_away(&disk, dir, (&name.0, name.1), kind, &mut self.rng)?;
         let errors = settle_gone(&mut self.process(id)?.logs, &disk, directory, name, false);
-        self.all_refused(id, errors)
+        self.all_rejected(id, errors)
     }
 
     // ---- where replicas are (KIP-858) ----
@@ -358,79 +358,80 @@ impl World {
             let ask = Ask { wish: Wish::Administer("directories registered"), request, until };
             self.due(id, 0, 3, Task::Ask(Box::new(ask)));
         }
-        let untold = std::mem::take(&mut self.process(id)?.untold);
-        if untold.is_empty() { Ok(()) } else { self.tell_directories(id, untold) }
+        let unreported = std::mem::take(&mut self.process(id)?.unreported);
+        if unreported.is_empty() { Ok(()) } else { self.report_directories(id, unreported) }
     }
 
     fn assign(&mut self, id: i32, key: Key, directory: Uuid) -> Run {
         self.process(id)?.places.insert(key, directory);
-        self.tell_directories(id, BTreeMap::from([(key, directory)]))
+        self.report_directories(id, BTreeMap::from([(key, directory)]))
     }
 
-    fn tell_directories(&mut self, id: i32, untold: BTreeMap<Key, Uuid>) -> Run {
+    fn report_directories(&mut self, id: i32, unreported: BTreeMap<Key, Uuid>) -> Run {
         let mut directories: BTreeMap<Uuid, BTreeMap<Uuid, Vec<i32>>> = BTreeMap::new();
-        for ((topic, index), directory) in &untold {
+        for ((topic, index), directory) in &unreported {
             directories.entry(*directory).or_default().entry(*topic).or_default().push(*index);
         }
         let process = self.process(id)?;
-        let made_anew = process.made_anew.unreported().iter().filter(|key| untold.contains_key(key));
-        let made_anew: BTreeSet<Key> = made_anew.copied().collect();
+        let recreated = process.recreated.unreported().iter().filter(|key| unreported.contains_key(key));
+        let recreated: BTreeSet<Key> = recreated.copied().collect();
         let request = Request::AssignReplicasToDirs(AssignReplicasToDirs {
             broker_id: id,
             broker_epoch: process.epoch,
             directories: directories.into_iter().map(|(id, topics)| (id, topics.into_iter().collect())).collect(),
-            made_anew: Some(made_anew.clone()),
+            made_anew: Some(recreated.clone()),
         });
-        let ask = Ask { wish: Wish::Directories(untold, made_anew), request, until: self.now + 1_000 };
+        let ask = Ask { wish: Wish::Directories(unreported, recreated), request, until: self.now + 1_000 };
         self.due(id, 1, 5, Task::Ask(Box::new(ask)));
         Ok(())
     }
 
     /// Marks all recreated logs as reported, because the controller needs no reports.
     fn knows_of_logs(&mut self, id: i32) -> Run {
-        let all = self.process(id)?.made_anew.unreported().clone();
+        let all = self.process(id)?.recreated.unreported().clone();
         self.recreated_logs_reported(id, &all).map(|_| ())
     }
 
     /// Records that the controller knows of these recreated logs. Returns false if the report must be sent again.
-    fn recreated_logs_reported(&mut self, id: i32, told: &BTreeSet<Key>) -> Run<bool> {
+    fn recreated_logs_reported(&mut self, id: i32, reported: &BTreeSet<Key>) -> Run<bool> {
         let (disk, process) = (self.machine(id).disk.clone(), self.process(id)?);
-        match process.made_anew.reported(&disk, told, &process.failed) {
+        match process.recreated.reported(&disk, reported, &process.failed) {
             Ok(()) => Ok(true),
-            Err(error) => self.refused(id, 0, error).map(|()| false),
+            Err(error) => self.rejected(id, 0, error).map(|()| false),
         }
     }
 
-    pub fn directories_told(
+    pub fn on_directories_reported(
         &mut self,
         id: i32,
-        mut untold: BTreeMap<Key, Uuid>,
-        made_anew: &BTreeSet<Key>,
+        mut unreported: BTreeMap<Key, Uuid>,
+        recreated: &BTreeSet<Key>,
         result: Result<Response, ApiError>,
     ) -> Run {
         // Assignments that have changed since the request was sent must be reported again.
         let places = &self.process(id)?.places;
-        let changed =
-            |(key, told): (&Key, &Uuid)| places.get(key).filter(|place| *place != told).map(|place| (*key, *place));
-        let changed: BTreeMap<Key, Uuid> = untold.iter().filter_map(changed).collect();
-        untold.extend(&changed);
+        let changed = |(key, reported): (&Key, &Uuid)| {
+            places.get(key).filter(|place| *place != reported).map(|place| (*key, *place))
+        };
+        let changed: BTreeMap<Key, Uuid> = unreported.iter().filter_map(changed).collect();
+        unreported.extend(&changed);
         match result.map_err(|error| error.error) {
             Err(KafkaError::UnsupportedVersion) => {
-                self.process(id)?.untold.extend(untold);
+                self.process(id)?.unreported.extend(unreported);
                 return Ok(());
             }
-            Err(_) => return self.tell_directories(id, untold),
+            Err(_) => return self.report_directories(id, unreported),
             Ok(_) => {}
         }
         self.saw("directories told");
-        self.process(id)?.made_anew.assignments_reported(untold.keys());
-        if !self.recreated_logs_reported(id, made_anew)? {
-            return self.tell_directories(id, untold);
+        self.process(id)?.recreated.assignments_reported(unreported.keys());
+        if !self.recreated_logs_reported(id, recreated)? {
+            return self.report_directories(id, unreported);
         }
-        if self.process(id)?.made_anew.is_all_reported() {
+        if self.process(id)?.recreated.is_all_reported() {
             self.with_life(id, |life, _| life.recreated_logs_reported())?;
         }
-        if changed.is_empty() { Ok(()) } else { self.tell_directories(id, changed) }
+        if changed.is_empty() { Ok(()) } else { self.report_directories(id, changed) }
     }
 }
 

@@ -172,7 +172,7 @@ impl World {
         }
         if let Some(proposal) = replica.partition.take_isr_proposal() {
             if bug == Some(Bug::CommittedIsrOnly) {
-                let _ = replica.partition.on_isr_answered(&proposal, Err(KafkaError::OperationNotAttempted), now);
+                let _ = replica.partition.on_isr_response(&proposal, Err(KafkaError::OperationNotAttempted), now);
             }
             process.proposals.insert(key, proposal);
             if !std::mem::replace(&mut process.is_proposing, true) {
@@ -199,9 +199,9 @@ impl World {
         let woken: Vec<u64> = woken.map(|(token, _)| *token).collect();
         for token in woken {
             self.process(id)?.parked.entry(token).and_modify(|parked| parked.wait = Wait::default());
-            self.due(id, 0, 1, Task::Answer(token));
+            self.due(id, 0, 1, Task::Respond(token));
         }
-        self.answer_producers(id, key, done)?;
+        self.respond_to_producers(id, key, done)?;
         self.coordinator_advances(id, key)?;
         Ok(result)
     }
@@ -214,7 +214,7 @@ impl World {
             // The broker does not accept connections yet.
             return Ok(());
         }
-        if let Some(error) = self.refusal_without_progress(id, key, acks) {
+        if let Some(error) = self.rejection_without_progress(id, key, acks) {
             self.reply(id, CLIENTS, token, Reply::Produced(Err(error)));
             return Ok(());
         }
@@ -231,20 +231,20 @@ impl World {
 
     pub fn append(&mut self, id: i32, key: Key, work: PartitionAppend<Token>) -> Run {
         let process = self.process(id)?;
-        let refusal = match process.replicas.get(&key).map(|replica| replica.directory) {
+        let rejection = match process.replicas.get(&key).map(|replica| replica.directory) {
             None => Some(KafkaError::NotLeaderOrFollower),
             Some(directory) => process.is_full(directory).then_some(KafkaError::KafkaStorageError),
         };
-        if let Some(error) = refusal {
+        if let Some(error) = rejection {
             self.reply(id, work.token.to, work.token.call, Reply::Produced(Err(error)));
             return Ok(());
         }
         self.with(id, key, |partition, now| Ok((partition.append(vec![work], now), ())))
     }
 
-    pub fn answer_producers(&mut self, id: i32, key: Key, done: Done) -> Run {
+    pub fn respond_to_producers(&mut self, id: i32, key: Key, done: Done) -> Run {
         for (token, result) in done {
-            let answer = match result {
+            let response = match result {
                 Ok(info) => {
                     if token.promise == Promise::All {
                         self.check_promise(id, key, &info, token.payload)?;
@@ -252,12 +252,12 @@ impl World {
                     Ok(info)
                 }
                 Err(AppendFailure::Log(AppendError::Storage(error))) => {
-                    self.unless_refused(id, key, Err::<(), _>(error.into()))?;
+                    self.unless_rejected(id, key, Err::<(), _>(error.into()))?;
                     Err(KafkaError::KafkaStorageError)
                 }
                 Err(failure) => Err(code_of(failure)?),
             };
-            self.reply(id, token.to, token.call, Reply::Produced(answer));
+            self.reply(id, token.to, token.call, Reply::Produced(response));
         }
         Ok(())
     }
@@ -271,7 +271,7 @@ impl World {
             self.process(id)?.parked.insert(token, Parked { from, request, until, wait: Wait::default() });
             self.look_at_parked(id, token)?;
             if self.process(id)?.parked.contains_key(&token) {
-                self.due(id, FETCH_WAIT_MS, 1, Task::Answer(token));
+                self.due(id, FETCH_WAIT_MS, 1, Task::Respond(token));
             }
         }
         Ok(())
@@ -287,7 +287,7 @@ impl World {
                     partition.on_follower_deleted(request.broker, prefix);
                     Ok((Vec::new(), ()))
                 });
-                self.unless_refused(id, key, applied)?;
+                self.unless_rejected(id, key, applied)?;
             }
         }
         Ok(())
@@ -297,28 +297,28 @@ impl World {
     pub fn look_at_parked(&mut self, id: i32, token: u64) -> Run {
         let now = self.now;
         let Some(mut parked) = self.process(id)?.parked.remove(&token) else { return Ok(()) };
-        let (mut answers, mut seen) = (Vec::new(), Vec::new());
+        let (mut responses, mut seen) = (Vec::new(), Vec::new());
         let mut bytes_left = parked.request.bytes_max;
         let mut is_ready = now >= parked.until;
         // Occasionally the read blocks on the disk until the follower's request has timed out.
         let is_stuck = self.goes_wrong(300);
         for (key, asked) in &parked.request.positions {
-            let answer = self.read_for_follower(id, &parked.request, *key, asked, bytes_left, is_stuck)?;
-            let answer = answer.map(|(answer, end)| {
+            let response = self.read_for_follower(id, &parked.request, *key, asked, bytes_left, is_stuck)?;
+            let response = response.map(|(response, end)| {
                 seen.push((*key, end));
-                bytes_left = bytes_left.saturating_sub(answer.fetched.records.len() as u32);
-                is_ready |= !answer.fetched.records.is_empty() || answer.fetched.diverging.is_some();
-                answer
+                bytes_left = bytes_left.saturating_sub(response.fetched.records.len() as u32);
+                is_ready |= !response.fetched.records.is_empty() || response.fetched.diverging.is_some();
+                response
             });
-            is_ready |= answer.is_err();
-            answers.push((*key, answer));
+            is_ready |= response.is_err();
+            responses.push((*key, response));
         }
         if is_stuck {
             self.saw("leader stuck in a read");
             return Ok(());
         }
         if is_ready {
-            self.reply(id, parked.from, token, Reply::Fetched(answers));
+            self.reply(id, parked.from, token, Reply::Fetched(responses));
             return Ok(());
         }
         parked.wait = Wait::default();
@@ -329,7 +329,7 @@ impl World {
             }
         }
         if parked.wait.0.get() {
-            self.due(id, 0, 1, Task::Answer(token));
+            self.due(id, 0, 1, Task::Respond(token));
         }
         self.process(id)?.parked.insert(token, parked);
         Ok(())
@@ -369,8 +369,8 @@ impl World {
                 Err(ReadError::OutOfRange { .. }) => return Ok(Err(KafkaError::OffsetOutOfRange)),
                 Err(error) => {
                     let is_corrupt = matches!(error, ReadError::Corrupt { .. } | ReadError::Lost { .. });
-                    let read = self.unless_damaged(id, key, Err::<(), _>(error));
-                    self.unless_refused(id, key, read)?;
+                    let read = self.unless_corrupt(id, key, Err::<(), _>(error));
+                    self.unless_rejected(id, key, read)?;
                     return Ok(Err(if is_corrupt {
                         KafkaError::CorruptMessage
                     } else {
@@ -444,7 +444,7 @@ impl World {
         Ok(())
     }
 
-    pub fn tell_range(&mut self, id: i32, from: i32, token: u64, key: Key, epoch: i32) -> Run {
+    pub fn return_range(&mut self, id: i32, from: i32, token: u64, key: Key, epoch: i32) -> Run {
         let process = self.process(id)?;
         if !process.serves() {
             return Ok(());
@@ -499,16 +499,16 @@ impl World {
         self.try_asking(id, Ask { wish: Wish::Isr(proposals), request, until })
     }
 
-    pub fn isr_answered(
+    pub fn on_isr_response(
         &mut self,
         id: i32,
         proposals: BTreeMap<Key, IsrProposal>,
         result: Result<Response, ApiError>,
     ) -> Run {
-        let mut answers: BTreeMap<Key, Result<AlteredPartition, KafkaError>> = BTreeMap::new();
+        let mut responses: BTreeMap<Key, Result<AlteredPartition, KafkaError>> = BTreeMap::new();
         let failure = match result {
             Ok(Response::AlterPartition(results)) => {
-                answers.extend(results.into_iter().map(|r| ((r.topic_id, r.partition), r.result)));
+                responses.extend(results.into_iter().map(|r| ((r.topic_id, r.partition), r.result)));
                 KafkaError::UnknownServerError
             }
             Ok(_) => KafkaError::UnknownServerError,
@@ -519,8 +519,8 @@ impl World {
             if !self.process(id)?.replicas.contains_key(&key) {
                 continue;
             }
-            let answer = answers.remove(&key).unwrap_or(Err(failure));
-            match &answer {
+            let response = responses.remove(&key).unwrap_or(Err(failure));
+            match &response {
                 Ok(agreed) => {
                     self.note(id, || format!("has agreed on in-sync replicas {:?}", agreed.isr));
                     self.saw("in-sync replicas agreed");
@@ -531,7 +531,7 @@ impl World {
                 }
             }
             let fate = self.with(id, key, |partition, now| {
-                let (fate, done) = partition.on_isr_answered(&proposal, answer, now);
+                let (fate, done) = partition.on_isr_response(&proposal, response, now);
                 Ok((done, fate))
             })?;
             if fate == ProposalFate::Again {

@@ -28,7 +28,7 @@ pub trait Kind: StateMachine {
     fn of(process: &mut Process) -> &mut Option<Coordinator<Self>>;
 
     /// The coordinator on machine `id`, whose partition is `key`, has a response.
-    fn answered(world: &mut World, id: i32, key: Key, token: RequestToken, response: Self::Response) -> Run;
+    fn on_response(world: &mut World, id: i32, key: Key, token: RequestToken, response: Self::Response) -> Run;
 
     /// Carries out any work that a call to the coordinator has left pending.
     fn settled(world: &mut World, id: i32) -> Run;
@@ -62,7 +62,7 @@ impl World {
         let mut loading = Loading::new(Shard::new(state, rng, WRITE_TIMEOUT_MS), &log, now);
         while let Some(offset) = loading.next_offset() {
             let plan = log.read(offset, 4_096, log.log_end_offset, true);
-            let Some(plan) = self.unless_damaged(id, key, plan)? else { return Ok(()) };
+            let Some(plan) = self.unless_corrupt(id, key, plan)? else { return Ok(()) };
             let portion = plan.read_all()?;
             match loading.replay(&portion, now) {
                 Err(_) if self.damage.is_rotten(id, key) => return Ok(()),
@@ -82,7 +82,7 @@ impl World {
     fn unload<S: Kind>(&mut self, id: i32, key: Key) -> Run {
         let Some(mut coordinator) = S::of(self.process(id)?).take_if(|it| it.key == key) else { return Ok(()) };
         let replies = coordinator.shard.unload(self.clock(id));
-        replies.into_iter().try_for_each(|(token, response)| S::answered(self, id, key, token, response))
+        replies.into_iter().try_for_each(|(token, response)| S::on_response(self, id, key, token, response))
     }
 
     /// Notifies a partition's coordinator of the current high watermark and time.
@@ -121,7 +121,7 @@ impl World {
                 return Err(KafkaError::KafkaStorageError);
             }
             self.append_entries(id, key, entries).unwrap_or_else(|stop| {
-                result = self.unless_refused(id, key, Err::<(), _>(stop)).map(|_| ());
+                result = self.unless_rejected(id, key, Err::<(), _>(stop)).map(|_| ());
                 Err(KafkaError::KafkaStorageError)
             })
         });
@@ -130,7 +130,7 @@ impl World {
             return Err(format!("an invariant is broken in {breach}").into());
         }
         *S::of(self.process(id)?) = Some(coordinator);
-        replies.into_iter().try_for_each(|(token, response)| S::answered(self, id, key, token, response))?;
+        replies.into_iter().try_for_each(|(token, response)| S::on_response(self, id, key, token, response))?;
         S::settled(self, id)
     }
 

@@ -7,7 +7,7 @@ use super::world::{HEALING_MS, World};
 use super::{LAG_MS, Run, SESSION_MS, ensure};
 use ottla_base::errors::KafkaError;
 use ottla_replication::partition::Acks;
-use ottla_replication::progress::{PendingIo, ReplicaHealth, SAMPLE_INTERVAL_MS, Sample, Watchdog, patience_ms};
+use ottla_replication::progress::{PendingIo, ReplicaHealth, SAMPLE_INTERVAL_MS, Sample, Watchdog, stall_timeout_ms};
 
 /// The time allowed for a heartbeat, an election, and the commit of their metadata records.
 const NOTICED_MS: u64 = 3_000;
@@ -46,16 +46,17 @@ impl World {
         Ok(())
     }
 
-    /// Returns the error with which a stalled leader rejects a write, as `Node::refusal` does when the disk is healthy.
-    pub fn refusal_without_progress(&self, id: i32, key: Key, acks: Acks) -> Option<KafkaError> {
+    /// Returns the error with which a stalled leader rejects a write, as `Node::rejection` does when the disk is
+    /// healthy.
+    pub fn rejection_without_progress(&self, id: i32, key: Key, acks: Acks) -> Option<KafkaError> {
         let (machine, now) = (&self.machines[id as usize - 1], self.clock(id));
         let standing = ReplicaHealth {
             is_cut_off: machine.process.as_ref()?.life.is_cut_off(now) && self.bug != Some(Bug::LeadsCutOff),
             unfollowed_ms: machine.replica(key)?.partition.followed_ms().map(|at| now.mono_ms.saturating_sub(at)),
-            patience_ms: patience_ms(SESSION_MS),
+            stall_timeout_ms: stall_timeout_ms(SESSION_MS),
             ..ReplicaHealth::default()
         };
-        standing.refusal(acks)
+        standing.rejection(acks)
     }
 
     /// Keeps the producers with this `acks` setting writing for `ms` milliseconds. `None` selects all producers.
@@ -70,10 +71,10 @@ impl World {
     }
 
     fn hang_leaders_disk(&mut self, key: Key, id: i32) -> Run {
-        let until = self.now + patience_ms(SESSION_MS) + NOTICED_MS;
+        let until = self.now + stall_timeout_ms(SESSION_MS) + NOTICED_MS;
         self.machine(id).busy_until = until + 2 * SAMPLE_INTERVAL_MS;
         self.note(id, || "has a disk that hangs".into());
-        let mut watchdog = Watchdog::new(patience_ms(SESSION_MS));
+        let mut watchdog = Watchdog::new(stall_timeout_ms(SESSION_MS));
         while self.now < until {
             self.write_for(SAMPLE_INTERVAL_MS, None)?;
             self.look_at_disk(id, &mut watchdog, self.bug != Some(Bug::HungUntold))?;
@@ -89,7 +90,7 @@ impl World {
         let disks = vec![PendingIo { call: lasts, sync: false }, PendingIo::default()];
         let verdict = watchdog.look(&Sample { disks, ..Sample::default() });
         match self.process(id)?.directories.set_hung(&verdict.out_of_service, verdict.blocks_metadata()) {
-            true => self.tell_of_directories(id),
+            true => self.report_full_directories(id),
             false => Ok(()),
         }
     }
@@ -99,7 +100,7 @@ impl World {
         self.cuts.extend(self.ids().filter(|other| *other != id).flat_map(|other| [(id, other), (other, id)]));
         self.note(id, || "hears only clients".into());
         let end = |world: &mut World| world.machine(id).replica(key).map(|it| it.partition.log().log_end_offset());
-        self.write_for(patience_ms(SESSION_MS) + SAMPLE_INTERVAL_MS, None)?;
+        self.write_for(stall_timeout_ms(SESSION_MS) + SAMPLE_INTERVAL_MS, None)?;
         let before = end(self);
         self.write_for(NOTICED_MS, None)?;
         ensure!(end(self) == before, "{id} was replaced long ago, and still takes records");

@@ -65,9 +65,9 @@ pub struct Committed {
     /// The previous history, from an unclean election until the elected replica starts to lead.
     begins_after: Option<u32>,
     /// The replicas that had every committed record when the partition last lost its leader.
-    whole: BTreeSet<i32>,
+    complete: BTreeSet<i32>,
     /// Replicas that were in the ISR or the ELR when the last batch was committed, or have joined since.
-    pub answerable: BTreeSet<i32>,
+    pub responsible: BTreeSet<i32>,
     /// The last ISR members, if all of them have lost their logs.
     orphaned_by: BTreeSet<i32>,
     /// The brokers that restarted uncleanly since the last election while ELR was disabled, and so stayed eligible.
@@ -92,7 +92,7 @@ struct Losses {
     /// Brokers that have registered again since they lost their log, and have not copied it yet.
     without_log: BTreeSet<i32>,
     /// Brokers whose log was recreated for an existing partition and has not caught up.
-    made_anew: BTreeSet<i32>,
+    recreated: BTreeSet<i32>,
     /// Whether the topic allows unclean elections.
     are_allowed: bool,
     /// Whether a broker that restarts uncleanly loses its eligibility to lead (KIP-966).
@@ -100,7 +100,7 @@ struct Losses {
     /// Whether the leader may have lost writes, as in a power failure, since its log was last checked.
     is_torn: bool,
     /// Whether some replica is known to be intact, so that no loss is acceptable (see `damage`).
-    has_whole_copy: bool,
+    has_intact_copy: bool,
     /// The last leader epoch with records, and the end, of each log for which they are known.
     logs: BTreeMap<i32, (Option<i32>, i64)>,
 }
@@ -123,7 +123,7 @@ fn without_log(
         let is_lost = lost_in.is_some_and(|lost_in| life.is_some_and(|life| life.number > *lost_in));
         let has_caught_up = is_led_well && after.isr.contains(id) && !were.contains(id);
         if has_caught_up {
-            machine.anew.remove(&key);
+            machine.recreated.remove(&key);
         }
         if has_caught_up && is_lost {
             machine.lost.remove(&key);
@@ -189,8 +189,8 @@ impl Committed {
         Committed {
             topic,
             elected: BTreeMap::from([(registration.leader_epoch, registration.leader)]),
-            whole: eligible(&registration),
-            answerable: eligible(&registration),
+            complete: eligible(&registration),
+            responsible: eligible(&registration),
             orphaned_by: BTreeSet::new(),
             spared: BTreeSet::new(),
             short_leader: None,
@@ -211,16 +211,16 @@ impl Committed {
     /// Advances to the newly committed metadata. Returns true if a leader was elected that may be missing records.
     fn change(&mut self, after: Arc<PartitionRegistration>, losses: &Losses, min_isr: usize, now: u64) -> Run<bool> {
         let before = std::mem::replace(&mut self.registration, after.clone());
-        self.answerable.extend(&after.isr);
+        self.responsible.extend(&after.isr);
         let is_new_epoch = after.leader_epoch != before.leader_epoch;
         if is_new_epoch {
             ensure!(after.leader_epoch > before.leader_epoch, "the leader epoch of {} goes back", self.topic);
             self.elected.insert(after.leader_epoch, after.leader);
             self.since = now;
         }
-        let Losses { restarted, without_log, made_anew, are_allowed, is_elr_on, is_torn, has_whole_copy, logs } =
+        let Losses { restarted, without_log, recreated, are_allowed, is_elr_on, is_torn, has_intact_copy, logs } =
             losses;
-        if *has_whole_copy {
+        if *has_intact_copy {
             return Ok(false);
         }
         let (were, are) = (eligible(&before), eligible(&after));
@@ -242,7 +242,7 @@ impl Committed {
         if !are_allowed {
             // A replica that may hold the only copy of a record stays eligible until it has restarted uncleanly
             // (KIP-966) or lost its log.
-            let has_all = |id: &i32| ![restarted, without_log, made_anew].iter().any(|losses| losses.contains(id));
+            let has_all = |id: &i32| ![restarted, without_log, recreated].iter().any(|losses| losses.contains(id));
             // Without an ELR, the ISR holds a placeholder while logs are compared. That replica may be missing records.
             let was_in_doubt = !before.has_leader()
                 && !before.isr.is_empty()
@@ -269,7 +269,7 @@ impl Committed {
             // Once the last ISR members have lost their logs, the first available replica leads. The other logs are not
             // compared.
             let last: BTreeSet<i32> = were.iter().chain(&before.last_known_elr).copied().collect();
-            if !last.is_empty() && last.iter().all(|id| without_log.contains(id) || made_anew.contains(id)) {
+            if !last.is_empty() && last.iter().all(|id| without_log.contains(id) || recreated.contains(id)) {
                 self.orphaned_by.extend(last);
             }
             let is_orphan = self.orphaned_by.iter().any(|id| *id != after.leader);
@@ -292,12 +292,12 @@ impl Committed {
         if is_unclean {
             self.begins_after.get_or_insert(self.history);
             self.history += 1;
-            self.whole.retain(|id| *id == after.leader);
+            self.complete.retain(|id| *id == after.leader);
         } else if self.begins_after.is_none() {
             if after.leader != NO_LEADER {
-                self.whole.clear();
+                self.complete.clear();
             }
-            self.whole.extend(are);
+            self.complete.extend(are);
         }
         Ok(is_unclean)
     }
@@ -310,7 +310,7 @@ impl Committed {
             let deleted_to = self.start.max(self.deleted_to);
             ensure!(start <= deleted_to, "{id} has lost the first records of {}: it begins at {start}", self.topic);
             ensure!(
-                end >= self.end || !self.whole.contains(&id),
+                end >= self.end || !self.complete.contains(&id),
                 "{id} had everything of {} up to {}, was killed, and leads up to {end}",
                 self.topic,
                 self.end
@@ -338,7 +338,7 @@ impl Committed {
             self.commit(batch)?;
         }
         self.end = end;
-        self.whole = BTreeSet::from([id]);
+        self.complete = BTreeSet::from([id]);
         Ok(())
     }
 
@@ -379,7 +379,7 @@ impl Committed {
                 );
             }
         }
-        self.answerable = eligible(&self.registration);
+        self.responsible = eligible(&self.registration);
         self.end = batch.last + 1;
         self.batches.insert(batch.base, Arc::new(batch));
         Ok(())
@@ -481,15 +481,16 @@ impl World {
             self.truth.let_go.extend(gone.map(|id| (*id, *key)));
             let factor = topic.partition(0).map_or(1, |partition| partition.replicas.len());
             let min_isr = min_isr(image, &topic.name).min(factor);
-            let is_told = image.metadata_version().is_some_and(|version| version.is_directory_assignment_supported());
+            let is_reported =
+                image.metadata_version().is_some_and(|version| version.is_directory_assignment_supported());
             let without_log = without_log(&mut self.machines, *key, &known.registration, after, image);
             let losses = Losses {
                 restarted: restarted.clone(),
                 // With an old `metadata.version` a broker cannot report a lost log, and stays eligible, as in Kafka.
-                without_log: if is_told { without_log } else { BTreeSet::new() },
-                made_anew: self.machines.iter().filter(|m| m.anew.contains(key)).map(|m| m.id).collect(),
+                without_log: if is_reported { without_log } else { BTreeSet::new() },
+                recreated: self.machines.iter().filter(|m| m.recreated.contains(key)).map(|m| m.id).collect(),
                 are_allowed: TOPICS.iter().any(|known| known.name == &*topic.name && known.may_be_unclean),
-                has_whole_copy: matches!(self.load, Load::Damage | Load::Healthy),
+                has_intact_copy: matches!(self.load, Load::Damage | Load::Healthy),
                 logs,
                 is_elr_on: image.is_elr_enabled(),
                 is_torn: self
@@ -524,8 +525,8 @@ impl World {
 
     /// Checks that a metadata record has removed the replica whose records are about to be deleted.
     pub fn may_delete(&mut self, id: i32, key: Key) -> Run {
-        let is_told = self.truth.let_go.contains(&(id, key));
-        ensure!(is_told, "{id} deletes the records of {key:?}, and no record of the metadata says so");
+        let is_reported = self.truth.let_go.contains(&(id, key));
+        ensure!(is_reported, "{id} deletes the records of {key:?}, and no record of the metadata says so");
         Ok(())
     }
 

@@ -67,7 +67,7 @@ pub enum Event {
     /// A fault from `troubles` is injected.
     Trouble,
     /// A machine runs out of disk space or file descriptors.
-    Lack,
+    Shortage,
     /// The machine's resource shortage ends.
     Relieve(i32),
 }
@@ -94,7 +94,7 @@ pub enum Task {
     /// Followers fetch from this leader.
     Fetch(i32),
     /// A waiting fetch is checked for new records or a timeout.
-    Answer(u64),
+    Respond(u64),
     /// A delayed read for a follower completes.
     Note(super::network::Key, FollowerFetch),
     /// Leaders' proposals go to the controller.
@@ -118,7 +118,7 @@ pub enum Task {
 impl Task {
     /// Whether it reads or writes logs of partitions.
     fn is_for_logs(&self) -> bool {
-        matches!(self, Task::Publish | Task::Answer(_) | Task::Note(..) | Task::Housekeep | Task::Probe)
+        matches!(self, Task::Publish | Task::Respond(_) | Task::Note(..) | Task::Housekeep | Task::Probe)
     }
 }
 
@@ -138,7 +138,7 @@ pub struct World {
     /// Whether the run has a consumer group and additional faults (see `troubles`).
     pub has_extra_faults: bool,
     /// Whether disk space and file descriptors run out temporarily (see `disks`).
-    pub lacks: bool,
+    pub has_shortages: bool,
     /// Whether a follower's disk fills while its last fetch is delayed (see `late_fetch`).
     has_late_fetch: bool,
     /// The initial `metadata.version`, if the cluster does not begin with the default.
@@ -200,7 +200,7 @@ impl World {
                 _ => DELETE_RETENTION_MS,
             },
             has_extra_faults: load == Load::Plain && seed % 5 == 1,
-            lacks: has_random_faults && seed % 10 == 5,
+            has_shortages: has_random_faults && seed % 10 == 5,
             has_late_fetch: load == Load::Plain && seed % 10 == 2,
             first_level: (load == Load::Plain && seed % 10 == 1)
                 .then(|| 7 + Rng::from_seed(seed ^ 0x1eu64.rotate_left(40)).below(24) as i16),
@@ -243,8 +243,8 @@ impl World {
             world.after(800, 100, Event::UseGroup);
             world.after(1_200, 400, Event::Trouble);
         }
-        if world.lacks {
-            world.after(300, 400, Event::Lack);
+        if world.has_shortages {
+            world.after(300, 400, Event::Shortage);
         }
         world
     }
@@ -367,35 +367,35 @@ impl World {
 
     // ---- calls ----
 
-    /// Sends a request to a machine. The outcome is delivered to `purpose` within `patience_ms`.
-    pub fn call(&mut self, from: i32, to: i32, call: Call, purpose: Purpose, patience_ms: u64) -> u64 {
-        let token = self.wait_for(from, purpose, patience_ms);
+    /// Sends a request to a machine. The outcome is delivered to `purpose` within `timeout_ms`.
+    pub fn call(&mut self, from: i32, to: i32, call: Call, purpose: Purpose, timeout_ms: u64) -> u64 {
+        let token = self.wait_for(from, purpose, timeout_ms);
         let delay = self.delay();
         self.send(from, to, Message::Call(token, call), delay);
         token
     }
 
     /// Registers a pending call and its timeout like [`World::call`], but sends no message.
-    pub fn wait_for(&mut self, from: i32, purpose: Purpose, patience_ms: u64) -> u64 {
+    pub fn wait_for(&mut self, from: i32, purpose: Purpose, timeout_ms: u64) -> u64 {
         self.next_call += 1;
         let life = if from == CLIENTS { 0 } else { self.machine(from).life };
         self.calls.insert(self.next_call, Waiting { from, life, purpose });
-        self.at(self.now + patience_ms, Event::Timeout(self.next_call));
+        self.at(self.now + timeout_ms, Event::Timeout(self.next_call));
         self.next_call
     }
 
     /// Delivers a response if the caller is still waiting.
-    pub fn answered(&mut self, token: u64, reply: Reply) -> Run {
+    pub fn on_response(&mut self, token: u64, reply: Reply) -> Run {
         let Some(waiting) = self.calls.remove(&token) else { return Ok(()) };
         if waiting.from != CLIENTS && !self.is_alive(waiting.from, waiting.life) {
             return Ok(());
         }
         match waiting.purpose {
-            Purpose::Ask(ask) => self.controller_answered(waiting.from, *ask, reply),
-            Purpose::Transact(asker) => self.transaction_answered(waiting.from, token, *asker, reply),
+            Purpose::Ask(ask) => self.on_controller_response(waiting.from, *ask, reply),
+            Purpose::Transact(asker) => self.on_transaction_response(waiting.from, token, *asker, reply),
             Purpose::Observe => self.observed(waiting.from, reply),
             Purpose::Fetch(leader) => self.fetched(waiting.from, leader, token, reply),
-            Purpose::LogRange(leader, key, asked) => self.range_told(waiting.from, leader, key, &asked, reply),
+            Purpose::LogRange(leader, key, asked) => self.on_range_response(waiting.from, leader, key, &asked, reply),
             Purpose::Produce { producer, payload, connection } => self.produced(producer, payload, connection, reply),
         }
     }
@@ -465,7 +465,7 @@ impl World {
     fn happen(&mut self, event: Event) -> Run {
         match event {
             Event::Arrive(envelope) => self.arrive(envelope),
-            Event::Timeout(token) => self.answered(token, Reply::TimedOut),
+            Event::Timeout(token) => self.on_response(token, Reply::TimedOut),
             Event::Due(id, life, task) if self.is_alive(id, life) => self.carry_out(id, task),
             Event::Due(..) => Ok(()),
             Event::Start(id) => self.start(id),
@@ -491,8 +491,8 @@ impl World {
                 self.trouble();
                 Ok(())
             }
-            Event::Lack if !self.is_calm => {
-                self.lack();
+            Event::Shortage if !self.is_calm => {
+                self.start_shortage();
                 Ok(())
             }
             Event::Relieve(id) => {
@@ -500,7 +500,7 @@ impl World {
                 self.metadata_waits(id, false);
                 Ok(())
             }
-            Event::Fault | Event::Trouble | Event::Lack => Ok(()),
+            Event::Fault | Event::Trouble | Event::Shortage => Ok(()),
         }
     }
 
@@ -515,7 +515,7 @@ impl World {
             Task::Ask(ask) => self.try_asking(id, *ask),
             Task::Live => self.live(id),
             Task::Fetch(leader) => self.fetch(id, leader),
-            Task::Answer(token) => self.look_at_parked(id, token),
+            Task::Respond(token) => self.look_at_parked(id, token),
             Task::Note(key, fetch) => self.follower_has_fetched(id, key, fetch),
             Task::Propose => self.propose(id),
             Task::LookOut => self.look_out(id),
@@ -575,7 +575,7 @@ impl World {
             self.after(20, 50, Event::Start(id));
             self.await_recovery(HEALING_MS)?;
         }
-        if self.lacks {
+        if self.has_shortages {
             self.fill_disk()?;
             self.await_recovery(HEALING_MS)?;
         }
@@ -647,8 +647,8 @@ impl World {
     }
 
     /// Processes events until every replica is in sync and every producer has new acknowledgements.
-    pub fn await_recovery(&mut self, patience_ms: u64) -> Run {
-        let deadline = self.now + patience_ms;
+    pub fn await_recovery(&mut self, timeout_ms: u64) -> Run {
+        let deadline = self.now + timeout_ms;
         self.group.acked_after_faults = 0;
         self.producers.iter_mut().for_each(|producer| producer.acked_after_faults = 0);
         while let Some(what) = self.what_is_missing() {

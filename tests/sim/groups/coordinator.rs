@@ -53,7 +53,7 @@ impl World {
         node.loading = None;
         let Some(mut shard) = node.shard.take() else { return Ok(()) };
         for (token, response) in shard.unload(now) {
-            self.on_group_answer(token, response)?;
+            self.on_group_response(token, response)?;
         }
         self.groups.asked.clear();
         self.groups.unrecorded = false;
@@ -136,7 +136,7 @@ impl World {
         // A node whose disk has failed sends no more responses.
         failure?;
         for (token, response) in replies {
-            self.on_group_answer(token, response)?;
+            self.on_group_response(token, response)?;
         }
         Ok(())
     }

@@ -36,7 +36,7 @@ fn render() -> String {
         _ => None,
     });
     page += &list_by_reason("Settings that prevent startup", &all, |effect| match effect {
-        Effect::Refused(_) => Some(super::effect::REFUSAL),
+        Effect::Rejected(_) => Some(super::effect::REJECTION),
         _ => None,
     });
     page

@@ -79,7 +79,7 @@ pub(super) fn static_originals(config: &BrokerConfig) -> BTreeMap<String, String
 pub fn validate(props: &BTreeMap<String, String>, resource: BrokerResource) -> Result<(), ConfigError> {
     let names =
         |keep: &dyn Fn(&str) -> bool| -> Vec<&str> { props.keys().map(String::as_str).filter(|n| keep(n)).collect() };
-    let refuse = |mut names: Vec<&str>, text: &str| {
+    let reject = |mut names: Vec<&str>, text: &str| {
         if names.is_empty() {
             return Ok(());
         }
@@ -87,14 +87,14 @@ pub fn validate(props: &BTreeMap<String, String>, resource: BrokerResource) -> R
         java::hash_order_sized(&mut names, capacity, |name| java::string_hash(name));
         Err(ConfigError(format!("{text}: [{}]", names.join(", "))))
     };
-    refuse(
+    reject(
         names(&|n| {
             [super::layers::MEMORY_LIMIT, super::layers::REGISTRY_GROUP, super::layers::REGISTRY_LISTENER].contains(&n)
                 || table::find(Scope::Broker, n).is_some_and(|d| d.dynamic == DynamicMode::ReadOnly)
         }),
         "Cannot update these configs dynamically",
     )?;
-    refuse(
+    reject(
         names(&|n| PER_LISTENER_ONLY.contains(&n)),
         "These security configs can be dynamically updated only per-listener using the listener prefix",
     )?;
@@ -118,7 +118,7 @@ pub fn validate(props: &BTreeMap<String, String>, resource: BrokerResource) -> R
             Some(base) => !["max.connections", "max.connection.creation.rate", "num.network.threads"].contains(&base),
             None => dynamic_def(n).is_some_and(|d| d.dynamic == DynamicMode::PerBroker),
         };
-        refuse(
+        reject(
             names(&per_broker),
             "Cannot update these configs at default cluster level, broker id must be specified",
         )?;
@@ -151,13 +151,14 @@ pub fn validate_change(
     }
     let now = effective(config, dynamic);
     let new = typed(config, &originals)?;
-    reconfiguration::validate(&now, &effective_config(config, dynamic).0, &new, &originals).map_err(refused_by_part)?;
+    reconfiguration::validate(&now, &effective_config(config, dynamic).0, &new, &originals)
+        .map_err(rejected_by_part)?;
     Ok(new)
 }
 
 /// The error that a client gets when a broker component rejects a change. Kafka puts the cause where its exception
 /// expects a value, hence the odd text.
-pub fn refused_by_part(ConfigError(text): ConfigError) -> ConfigError {
+pub fn rejected_by_part(ConfigError(text): ConfigError) -> ConfigError {
     ConfigError(format!(
         "Invalid value org.apache.kafka.common.config.ConfigException: {text} for configuration Invalid dynamic configuration"
     ))

@@ -17,11 +17,11 @@ pub enum Effect {
     NoMeaning(&'static str),
     /// The key names a Java class with this purpose, which must not be ignored: a node with a value for it does not
     /// start.
-    Refused(&'static str),
+    Rejected(&'static str),
 }
 
-/// Why a key is [`Effect::Refused`].
-pub const REFUSAL: &str = "this broker cannot load its Java class";
+/// Why a key is [`Effect::Rejected`].
+pub const REJECTION: &str = "this broker cannot load its Java class";
 
 impl ConfigDef {
     /// What setting this key does in this build.
@@ -432,7 +432,7 @@ const METRICS: Effect = Effect::NoMeaning("there are no JMX metrics");
 const TELEMETRY: Effect =
     Effect::NoMeaning("client metrics are not collected, because that requires a Java metrics reporter");
 const BUILT_IN: Effect = Effect::NoMeaning("the plugins of tiered storage are built in");
-const GUARD: Effect = Effect::Refused("enforce a policy on the cluster");
+const GUARD: Effect = Effect::Rejected("enforce a policy on the cluster");
 const JAVA: Effect = Effect::NoMeaning("names a Java class, which this broker cannot load");
 const THREADS: Effect = Effect::NoMeaning("there are no such threads: one runtime serves everything");
 const GROWS: Effect = Effect::NoMeaning("files grow as they are written; disk space is not preallocated");
@@ -523,7 +523,7 @@ const REASONS: &[(Scope, &str, Effect)] = &[
     (Scope::Broker, "group.streams.assignor.offload.enable", OFFLOAD),
     (Scope::Broker, "group.streams.max.warmup.replicas", WARMUPS),
     (Scope::Broker, "group.streams.num.warmup.replicas", WARMUPS),
-    (Scope::Broker, "group.streams.topology.description.plugin.class", Effect::Refused("store topology descriptions")),
+    (Scope::Broker, "group.streams.topology.description.plugin.class", Effect::Rejected("store topology descriptions")),
     (
         Scope::Broker,
         "transaction.two.phase.commit.enable",

@@ -5,7 +5,7 @@
 use super::broker::BrokerConfig;
 use super::def::{ConfigDef, Scope};
 use super::effect::Effect;
-use super::layers::{LOG_DIR_MARGIN, MEMORY_LIMIT, Origin, is_known, listener_base_key};
+use super::layers::{LOG_DIR_MARGIN, MEMORY_LIMIT, Origin, is_known, listener_base_setting};
 use super::layers::{REGISTRY_GROUP, REGISTRY_GROUP_DEFAULT, REGISTRY_LISTENER};
 use super::properties;
 use super::table;
@@ -51,7 +51,7 @@ fn explain_with(config: &BrokerConfig, defs: &mut dyn Iterator<Item = &'static C
     let mut all: Vec<Explained> = beyond
         .filter(|(key, _)| !OWN_SETTINGS.contains(key))
         .map(|(key, setting)| {
-            let def = listener_base_key(key);
+            let def = listener_base_setting(key);
             // The value of an unknown key might be a secret.
             let hidden = def.is_none_or(ConfigDef::sensitive);
             Explained {
@@ -140,7 +140,7 @@ fn effect_note(def: &ConfigDef) -> Option<String> {
         Effect::Effective => None,
         Effect::NoEffectYet(reason) => Some(format!("no effect yet: {reason}")),
         Effect::NoMeaning(reason) => Some(format!("no effect: {reason}")),
-        Effect::Refused(_) => Some(format!("refused: {}", super::effect::REFUSAL)),
+        Effect::Rejected(_) => Some(format!("refused: {}", super::effect::REJECTION)),
     }
 }
 

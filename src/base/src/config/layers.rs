@@ -186,7 +186,7 @@ impl Settings {
             }
         }
         for (name, value) in sources.environment {
-            match environment_key(&name) {
+            match environment_setting(&name) {
                 Some(key) => settings.supersede(&key, &value, Origin::Environment(name)),
                 None if name == DEVELOPMENT_VARIABLE => settings.is_declared_development = parse_switch(&name, &value)?,
                 None if name.starts_with("KAFKA_") => settings.unread_variables.push(name),
@@ -285,7 +285,7 @@ impl Settings {
     }
 
     /// Returns the configured names that match no known setting, sorted.
-    pub fn unknown_keys(&self) -> Vec<&str> {
+    pub fn unknown_settings(&self) -> Vec<&str> {
         self.entries.keys().map(String::as_str).filter(|key| !is_known(key)).collect()
     }
 
@@ -436,12 +436,12 @@ pub fn is_known(key: &str) -> bool {
     table::find(Scope::Broker, key).is_some()
         || ["super.users", "allow.everyone.if.no.acl.found", LOG_DIR_MARGIN, MEMORY_LIMIT].contains(&key)
         || [REGISTRY_LISTENER, REGISTRY_GROUP].contains(&key)
-        || listener_base_key(key).is_some()
+        || listener_base_setting(key).is_some()
         || ["config.providers.", "rsm.config.", "rlmm.config."].iter().any(|prefix| key.starts_with(prefix))
 }
 
 /// The key of the table that `listener.name.<listener>.[<mechanism>.]<key>` sets for one listener.
-pub fn listener_base_key(key: &str) -> Option<&'static ConfigDef> {
+pub fn listener_base_setting(key: &str) -> Option<&'static ConfigDef> {
     let (_, rest) = key.strip_prefix("listener.name.")?.split_once('.')?;
     table::find(Scope::Broker, rest).or_else(|| table::find(Scope::Broker, rest.split_once('.')?.1))
 }
@@ -449,7 +449,7 @@ pub fn listener_base_key(key: &str) -> Option<&'static ConfigDef> {
 /// The key that an environment variable sets, by the rule of Kafka's container image: `KAFKA_` is dropped, `___` is
 /// `-`, `__` is `_`, `_` is `.`. `None` when the result is no key, so that `KAFKA_HOME`, `KAFKA_OPTS` or Kubernetes'
 /// `KAFKA_PORT` do no harm.
-pub fn environment_key(variable: &str) -> Option<String> {
+pub fn environment_setting(variable: &str) -> Option<String> {
     let first = variable.strip_prefix("KAFKA_")?;
     // The image drops every "KAFKA_"; keys that hold the word themselves (kafka.metrics.reporters) need the second
     // form.

@@ -60,8 +60,8 @@ impl BrokerConfig {
     /// The warnings about settings that no broker has. A mistyped one gets a suggestion.
     pub fn unknown_setting_warnings(&self) -> Vec<String> {
         let (mut warnings, mut others) = (Vec::new(), Vec::new());
-        for key in self.settings.unknown_keys() {
-            match suggested_key(key) {
+        for key in self.settings.unknown_settings() {
+            match suggested_setting(key) {
                 Some(known) => {
                     let place = place(key, self.settings.origin(key));
                     warnings.push(format!("{place} is not a broker setting: did you mean {known}?"));
@@ -80,14 +80,14 @@ impl BrokerConfig {
 
 /// Formats `key` with its origin, as in `node.id (set in server.properties, line 2)`.
 pub(super) fn place(key: &str, origin: &Origin) -> String {
-    let def = table::find(Scope::Broker, key).or_else(|| layers::listener_base_key(key));
+    let def = table::find(Scope::Broker, key).or_else(|| layers::listener_base_setting(key));
     let is_secret = def.is_none_or(ConfigDef::sensitive);
     format!("{key} (set {})", if is_secret { origin.without_value() } else { origin.clone() })
 }
 
 /// The key that an unknown `name` probably means: the broker's key for a topic key, a key that differs in a letter or
 /// two, or the only key that begins with the name.
-pub(super) fn suggested_key(name: &str) -> Option<&'static str> {
+pub(super) fn suggested_setting(name: &str) -> Option<&'static str> {
     const LETTERS_MAX: usize = 2;
     // A short name is within two letters of too many keys.
     const LENGTH_MIN: usize = 8;
@@ -129,7 +129,7 @@ fn variables(settings: &Settings) -> Vec<Notice> {
             of_another_image.push(name);
         } else if let Some((_, instead)) = FOREIGN.iter().find(|(foreign, _)| *foreign == name) {
             notices.push(Notice::Warning(format!("The variable {name} is ignored. {instead}.")));
-        } else if let Some(known) = suggested_key(&layers::dotted(key)) {
+        } else if let Some(known) = suggested_setting(&layers::dotted(key)) {
             let known = known.replace('_', "__").replace('-', "___").replace('.', "_").to_uppercase();
             notices.push(Notice::Warning(format!(
                 "The variable {name} matches no setting and is ignored. Did you mean KAFKA_{known}?"
@@ -221,12 +221,12 @@ fn without_effect(settings: &Settings) -> Vec<Notice> {
         !matches!(setting.origin, Origin::Sample | Origin::Default) && !SAMPLE.contains(&(key, setting.value.trim()))
     };
     for (key, setting) in settings.iter().filter(|(key, setting)| is_chosen(key, setting)) {
-        let def = table::find(Scope::Broker, key).or_else(|| layers::listener_base_key(key));
+        let def = table::find(Scope::Broker, key).or_else(|| layers::listener_base_setting(key));
         let (group, reason) = match def.map(ConfigDef::effect) {
             Some(Effect::NoEffectYet(reason)) => (&mut not_yet, reason),
             Some(Effect::NoMeaning(reason)) => (&mut never, reason),
             // A rejected setting prevents startup, unless its value is empty.
-            Some(Effect::Effective | Effect::Refused(_)) | None => continue,
+            Some(Effect::Effective | Effect::Rejected(_)) | None => continue,
         };
         group.entry(reason).or_default().push(place(key, &setting.origin));
     }

@@ -7,7 +7,7 @@ use super::broker::BrokerConfig;
 use super::def::Scope;
 use super::first_file::{self, Completion, STRUCTURAL};
 use super::layers::Settings;
-use super::notices::{place, suggested_key};
+use super::notices::{place, suggested_setting};
 use super::parse::explain;
 use super::table;
 use super::validate;
@@ -96,7 +96,7 @@ fn unknown_settings(settings: &Settings) -> Vec<String> {
     let is_of_zookeeper =
         |key: &str| ZOOKEEPER_SETTINGS.iter().any(|old| key == *old || (old.ends_with('.') && key.starts_with(old)));
     let (mut of_zookeeper, mut problems) = (Vec::new(), Vec::new());
-    for key in settings.unknown_keys() {
+    for key in settings.unknown_settings() {
         let place = place(key, settings.origin(key));
         if is_of_zookeeper(key) {
             of_zookeeper.push(place);
@@ -104,7 +104,7 @@ fn unknown_settings(settings: &Settings) -> Vec<String> {
             problems.push(format!(
                 "{place} is from the ZooKeeper era and is ignored: use listeners and advertised.listeners"
             ));
-        } else if let Some(known) = suggested_key(key) {
+        } else if let Some(known) = suggested_setting(key) {
             problems.push(format!("{place} is unknown and is ignored: you may mean {known}"));
         }
     }

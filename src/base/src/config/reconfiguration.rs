@@ -58,7 +58,7 @@ pub(super) fn validate(
             change.threads(key)?;
         }
     }
-    if change.touches_any(is_log_key) {
+    if change.touches_any(is_log_setting) {
         change.local_retention()?;
     }
     if change.touches(&["listeners", "listener.security.protocol.map"]) {
@@ -89,7 +89,7 @@ struct Change<'a> {
 }
 
 /// Whether `key` is a broker's default for a topic key (`DynamicLogConfig.RECONFIGURABLE_CONFIGS`).
-fn is_log_key(key: &str) -> bool {
+fn is_log_setting(key: &str) -> bool {
     table::all(Scope::Topic).iter().any(|def| def.synonyms.iter().any(|s| s.name == key))
 }
 
@@ -140,13 +140,13 @@ impl Change<'_> {
                     }
                 }
             }
-            self.immutable_keys(&prefix, &endpoint.listener)?;
+            self.immutable_settings(&prefix, &endpoint.listener)?;
         }
         Ok(())
     }
 
     /// `DynamicListenerConfig.validateReconfiguration`, which is called when a connection setting changes.
-    fn immutable_keys(&self, prefix: &str, listener: &str) -> Result<(), ConfigError> {
+    fn immutable_settings(&self, prefix: &str, listener: &str) -> Result<(), ConfigError> {
         if !self.touches(&[MAX_CONNECTIONS, MAX_CONNECTION_RATE, NETWORK_THREADS, "listener.security.protocol.map"]) {
             return Ok(());
         }
@@ -243,15 +243,15 @@ impl Change<'_> {
     /// `LogCleaner.validateReconfiguration`.
     fn cleaner(&self) -> Result<(), ConfigError> {
         let (old, new) = self.ints("log.cleaner.threads");
-        let refuse = |text: String| Err(ConfigError(text));
+        let reject = |text: String| Err(ConfigError(text));
         if new < 1 {
-            return refuse("Log cleaner threads should be at least 1".to_owned());
+            return reject("Log cleaner threads should be at least 1".to_owned());
         }
         if new < old / 2 {
-            return refuse(format!("Log cleaner threads cannot be reduced to less than half the current value {old}"));
+            return reject(format!("Log cleaner threads cannot be reduced to less than half the current value {old}"));
         }
         if new > old.saturating_mul(2) {
-            return refuse(format!(
+            return reject(format!(
                 "Log cleaner threads cannot be increased to more than double the current value {old}"
             ));
         }
@@ -260,18 +260,18 @@ impl Change<'_> {
 }
 
 fn check_threads(text: &str, key: &str, old: i32, new: i32) -> Result<(), ConfigError> {
-    let refuse = |why: String| Err(ConfigError(format!("{text} {key}={new}, {why}")));
+    let reject = |why: String| Err(ConfigError(format!("{text} {key}={new}, {why}")));
     if new == old {
         return Ok(());
     }
     if new <= 0 {
-        return refuse("value should be at least 1".to_owned());
+        return reject("value should be at least 1".to_owned());
     }
     if new < old / 2 {
-        return refuse(format!("value should be at least half the current value {old}"));
+        return reject(format!("value should be at least half the current value {old}"));
     }
     if new > old.saturating_mul(2) {
-        return refuse(format!("value should not be greater than double the current value {old}"));
+        return reject(format!("value should not be greater than double the current value {old}"));
     }
     Ok(())
 }

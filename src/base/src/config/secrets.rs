@@ -11,7 +11,7 @@ pub use super::redaction::{shown, shown_address};
 const STORE_PREFIX: &str = "rsm.config.storage.";
 
 /// The keys of the object store, without their prefix. Kafka's keys for TLS count there too.
-const STORE_KEYS: &[(&str, Type)] = &[
+const STORE_SETTINGS: &[(&str, Type)] = &[
     // Aiven's plugin hides the key id too, but the id alone grants no access.
     ("aws.access.key.id", Type::String),
     ("aws.certificate.check.enabled", Type::Boolean),
@@ -64,12 +64,12 @@ pub fn is_secret(key: &str) -> bool {
 
 /// As [`is_secret`], for what follows `storage.` in a key of the remote storage manager.
 pub fn is_secret_of_store(name: &str) -> bool {
-    !plain_store_keys().any(|plain| plain == name)
+    !plain_store_settings().any(|plain| plain == name)
 }
 
-fn plain_store_keys() -> impl Iterator<Item = &'static str> {
+fn plain_store_settings() -> impl Iterator<Item = &'static str> {
     let of_tls = table::all(Scope::Broker).iter().filter(|def| def.name.starts_with("ssl."));
-    let all = STORE_KEYS.iter().copied().chain(of_tls.map(|def| (def.name, def.ty)));
+    let all = STORE_SETTINGS.iter().copied().chain(of_tls.map(|def| (def.name, def.ty)));
     all.filter(|(_, ty)| *ty != Type::Password).map(|(name, _)| name)
 }
 
@@ -103,7 +103,7 @@ mod tests {
              # These keys hold secrets, under whatever prefix.\npasswords:\n{}\
              # Of the object store's keys, all but these do.\nplainOfStore:\n{}",
             lines(passwords.collect()),
-            lines(plain_store_keys().collect()),
+            lines(plain_store_settings().collect()),
         );
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../packages/chart/keys.yaml");
         if std::env::var_os("OTTLA_UPDATE").is_some() {
@@ -116,7 +116,7 @@ mod tests {
     #[test]
     fn every_secret_is_hidden_when_it_is_joined_to_another_value() {
         let of_kafka = table::all(Scope::Broker).iter().map(|def| (def.name, def.ty));
-        for (name, _) in of_kafka.chain(STORE_KEYS.iter().copied()).filter(|(_, ty)| *ty == Type::Password) {
+        for (name, _) in of_kafka.chain(STORE_SETTINGS.iter().copied()).filter(|(_, ty)| *ty == Type::Password) {
             assert_eq!(shown("acks", &format!("all {name}=x")), format!("all {name}=[hidden]"));
         }
     }

@@ -142,7 +142,7 @@ fn variables_that_name_no_key_do_no_harm() {
         "KAFKA_",
         "PATH",
     ] {
-        assert_eq!(layers::environment_key(variable), None, "{variable}");
+        assert_eq!(layers::environment_setting(variable), None, "{variable}");
     }
     for (variable, key) in [
         ("KAFKA_LOG_DIRS", "log.dirs"),
@@ -154,7 +154,7 @@ fn variables_that_name_no_key_do_no_harm() {
         ("KAFKA_CONFIG_PROVIDERS_ENV_CLASS", "config.providers.env.class"),
         ("KAFKA_CONFIG_PROVIDERS_FILE_PARAM_ALLOWED_PATHS", "config.providers.file.param.allowed.paths"),
     ] {
-        assert_eq!(layers::environment_key(variable).as_deref(), Some(key));
+        assert_eq!(layers::environment_setting(variable).as_deref(), Some(key));
     }
     assert!(load(None, &[("KAFKA_PORT", "tcp://10.0.0.1:9092")], &[]).is_ok());
 }
@@ -312,7 +312,7 @@ fn suspicious_directory_names_are_reported() {
 
 #[test]
 fn a_misleading_file_is_rejected_with_the_reason() {
-    let refused = |file: &[u8]| {
+    let rejected = |file: &[u8]| {
         let file = Some((PathBuf::from("s.properties"), file));
         let settings = Settings::load(Sources { file, ..Sources::default() }).unwrap();
         BrokerConfig::new(settings).unwrap_err().to_string()
@@ -327,7 +327,7 @@ fn a_misleading_file_is_rejected_with_the_reason() {
         (b"", "sets nothing"),
         (b"# process.roles=broker\n", "sets nothing"),
     ] {
-        let text = refused(file);
+        let text = rejected(file);
         assert!(text.starts_with("Missing required configuration"), "{text}");
         assert!(text.contains(&format!("(s.properties {reason}")), "{text}");
     }

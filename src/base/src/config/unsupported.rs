@@ -21,13 +21,13 @@ impl BrokerConfig {
                 "{AUTHORIZER} is set to enforce a policy on the cluster, but this broker cannot load its Java class; \
                  {STANDARD_AUTHORIZER} is built in"
             );
-            return Err(self.refused(&text, &[AUTHORIZER]));
+            return Err(self.rejected(&text, &[AUTHORIZER]));
         }
         if let Some(other) = self.values.opt_string(SELECTOR).filter(|name| !["", RACK_AWARE_SELECTOR].contains(name)) {
             let text = format!(
                 "{SELECTOR} is {other}, a Java class that this broker cannot load; {RACK_AWARE_SELECTOR} is built in"
             );
-            return Err(self.refused(&text, &[SELECTOR]));
+            return Err(self.rejected(&text, &[SELECTOR]));
         }
         let is_set = |key: &str| self.values.get(key).is_some_and(|value| !value.to_text().is_empty());
         let (keys, purposes): (Vec<&str>, Vec<&str>) = self
@@ -35,20 +35,20 @@ impl BrokerConfig {
             .iter()
             .filter_map(|(key, _)| table::find(Scope::Broker, key))
             .filter_map(|def| match def.effect() {
-                Effect::Refused(purpose) if is_set(def.name) => Some((def.name, purpose)),
+                Effect::Rejected(purpose) if is_set(def.name) => Some((def.name, purpose)),
                 _ => None,
             })
             .unzip();
         match (&keys[..], &purposes[..]) {
             ([key, ..], [purpose, ..]) => {
-                Err(self.refused(&format!("{key} is set to {purpose}, but {}", super::effect::REFUSAL), &keys))
+                Err(self.rejected(&format!("{key} is set to {purpose}, but {}", super::effect::REJECTION), &keys))
             }
             _ => self.check_protections(),
         }
     }
 
     /// An error for `keys`, which says how to start without them.
-    fn refused(&self, reason: &str, keys: &[&str]) -> ConfigError {
+    fn rejected(&self, reason: &str, keys: &[&str]) -> ConfigError {
         let without: Vec<String> = keys.iter().map(|key| format!("--override {key}=")).collect();
         let text = format!("{reason}. To start without it: {}", without.join(" "));
         locate(ConfigError(text), &self.settings, keys.iter().copied())

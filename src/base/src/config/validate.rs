@@ -101,7 +101,7 @@ fn roles(config: &BrokerConfig, rule: &Rules<'_>) -> Result<(), ConfigError> {
         return Ok(());
     }
     if voters.is_empty() && config.quorum.bootstrap_servers.is_empty() {
-        return rule.refuse(
+        return rule.reject(
             "If using process.roles, either controller.quorum.bootstrap.servers must contain the set of bootstrap \
              controllers or controller.quorum.voters must contain a parseable set of controllers.",
             &["process.roles"],
@@ -138,7 +138,7 @@ fn broker_only(config: &BrokerConfig, rule: &Rules<'_>) -> Result<(), ConfigErro
         &["controller.listener.names", "listeners"],
     )?;
     if let Some(name) = names.iter().find(|name| !config.protocol_map.contains_key(&name.to_uppercase())) {
-        return rule.refuse(
+        return rule.reject(
             &format!(
                 "Controller listener with name {} defined in controller.listener.names not found in \
                  listener.security.protocol.map  (an explicit security mapping for each controller listener is \
@@ -257,7 +257,7 @@ fn broker_listeners(config: &BrokerConfig, rule: &Rules<'_>) -> Result<(), Confi
 fn early_start_listeners(config: &BrokerConfig, rule: &Rules<'_>) -> Result<(), ConfigError> {
     let known = |name: &str| config.listeners.iter().any(|e| e.listener == name);
     match config.values.list("early.start.listeners").iter().find(|name| !known(name)) {
-        Some(name) => rule.refuse(
+        Some(name) => rule.reject(
             &format!(
                 "early.start.listeners contains listener {name}, but this is not contained in listeners or \
                  controller.listener.names"
@@ -280,7 +280,7 @@ fn groups(rule: &Rules<'_>) -> Result<(), ConfigError> {
             if what == "session.timeout" {
                 let heartbeat = format!("group.{protocol}.heartbeat.interval.ms");
                 if values.int(&heartbeat) >= values.int(&own) {
-                    return rule.refuse(&format!("{heartbeat} must be less than {own}"), &[&heartbeat, &own]);
+                    return rule.reject(&format!("{heartbeat} must be less than {own}"), &[&heartbeat, &own]);
                 }
             }
         }
@@ -288,7 +288,7 @@ fn groups(rule: &Rules<'_>) -> Result<(), ConfigError> {
         let assignors = group::assignors(values, protocol).map_err(|error| locate(error, settings, [key.as_str()]))?;
         if protocol == "share" && assignors.len() != 1 {
             let text = format!("{key} must contain exactly one assignor, but found {}", assignors.len());
-            return rule.refuse(&text, &[&key]);
+            return rule.reject(&text, &[&key]);
         }
     }
     rule.at_least("group.streams.max.standby.replicas", "group.streams.num.standby.replicas", Order::LessFirst)?;
@@ -332,7 +332,7 @@ fn sockets(config: &BrokerConfig, rule: &Rules<'_>) -> Result<(), ConfigError> {
     let valid = |host: &str| host.bytes().all(|b| b.is_ascii_alphanumeric() || b"-%._:".contains(&b));
     let invalid: Vec<&str> = overrides.iter().map(|(host, _)| host.as_str()).filter(|host| !valid(host)).collect();
     if !invalid.is_empty() {
-        return rule.refuse(
+        return rule.reject(
             &format!("max.connections.per.ip.overrides contains invalid addresses : {}", invalid.join(",")),
             &["max.connections.per.ip.overrides"],
         );
@@ -386,19 +386,19 @@ impl Rules<'_> {
             Order::GreaterFirst => format!("{greater} must be greater than or equal to {less}"),
             Order::LessFirst => format!("{less} must be less than or equal to {greater}"),
         };
-        self.refuse(&text, &[greater, less])
+        self.reject(&text, &[greater, less])
     }
 
     fn require(&self, holds: bool, text: &str, keys: &[&str]) -> Result<(), ConfigError> {
-        if holds { Ok(()) } else { self.refuse(&format!("requirement failed: {text}"), keys) }
+        if holds { Ok(()) } else { self.reject(&format!("requirement failed: {text}"), keys) }
     }
 
     /// As [`Rules::require`], for a text without Scala's prefix.
     fn check(&self, holds: bool, text: &str, keys: &[&str]) -> Result<(), ConfigError> {
-        if holds { Ok(()) } else { self.refuse(text, keys) }
+        if holds { Ok(()) } else { self.reject(text, keys) }
     }
 
-    fn refuse(&self, text: &str, keys: &[&str]) -> Result<(), ConfigError> {
+    fn reject(&self, text: &str, keys: &[&str]) -> Result<(), ConfigError> {
         Err(locate(ConfigError(text.to_owned()), &self.config.settings, keys.iter().copied()))
     }
 }

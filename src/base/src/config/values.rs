@@ -87,7 +87,7 @@ impl Values {
         scope: Scope,
         set: impl Fn(&str) -> Option<&'a str>,
         optional: &[&str],
-        refuse: impl Fn(&'static ConfigDef, ConfigError) -> E,
+        reject: impl Fn(&'static ConfigDef, ConfigError) -> E,
     ) -> Result<Values, E> {
         let mut entries = Vec::with_capacity(table::all(scope).len());
         for def in table::all(scope) {
@@ -95,7 +95,7 @@ impl Values {
             let value = if text.is_none() && optional.contains(&def.name) {
                 None
             } else {
-                parse_value(def, text.map(Some)).map_err(|error| refuse(def, error))?
+                parse_value(def, text.map(Some)).map_err(|error| reject(def, error))?
             };
             entries.push((def.name, value));
         }

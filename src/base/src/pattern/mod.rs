@@ -22,7 +22,7 @@ const STEPS_MAX: usize = 1_000_000;
 #[derive(Clone, Debug)]
 pub struct Pattern {
     text: String,
-    whole: Arc<Regex>,
+    full_match: Arc<Regex>,
     anywhere: Arc<Regex>,
     /// The names of groups, with their numbers.
     names: Vec<(String, usize)>,
@@ -57,7 +57,7 @@ impl Pattern {
         let compile = |expression: &str| builder(expression, &translation).build().map(Arc::new).map_err(unsupported);
         Ok(Pattern {
             text: text.to_owned(),
-            whole: compile(&format!(r"\A(?:{})\z", translation.expression))?,
+            full_match: compile(&format!(r"\A(?:{})\z", translation.expression))?,
             anywhere: compile(&translation.expression)?,
             names: translation.names,
         })
@@ -65,12 +65,12 @@ impl Pattern {
 
     /// `Matcher.matches`: whether all of `text` matches.
     pub fn matches(&self, text: &str) -> Result<bool, TooManySteps> {
-        self.whole.is_match(text).map_err(|_| self.gave_up())
+        self.full_match.is_match(text).map_err(|_| self.gave_up())
     }
 
     /// The groups, if all of `text` matches.
     pub fn groups<'t>(&self, text: &'t str) -> Result<Option<Groups<'t>>, TooManySteps> {
-        self.search(&self.whole, text, 0)
+        self.search(&self.full_match, text, 0)
     }
 
     /// Returns successive matches, as `Matcher.find` does. An empty match may immediately follow another match.
@@ -100,7 +100,7 @@ impl Pattern {
 
     /// Returns the number of capturing groups, excluding group 0.
     pub fn group_count(&self) -> usize {
-        self.whole.captures_len() - 1
+        self.full_match.captures_len() - 1
     }
 
     pub fn group_number(&self, name: &str) -> Option<usize> {

@@ -17,12 +17,12 @@ const BAD_CLASS: &str = "invalid character class range";
 const NOT_PERL: &str = "invalid or unsupported Perl syntax";
 
 /// Compiles a pattern that must match the entire text. The error says what is wrong, in RE2J's words.
-pub fn whole(pattern: &str) -> Result<Regex, &'static str> {
+pub fn full_match(pattern: &str) -> Result<Regex, &'static str> {
     compile(pattern, Alphabet::Unicode, TEXTS_BYTES_MAX)
 }
 
-/// Compiles like [`whole`], for names of topics only. They are ASCII, so classes such as `\pL` are small here.
-pub fn whole_topic(pattern: &str) -> Result<Regex, &'static str> {
+/// Compiles like [`full_match`], for names of topics only. They are ASCII, so classes such as `\pL` are small here.
+pub fn full_topic_match(pattern: &str) -> Result<Regex, &'static str> {
     compile(pattern, Alphabet::Ascii, TOPICS_BYTES_MAX)
 }
 
@@ -302,7 +302,7 @@ fn property(name: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{whole, whole_topic};
+    use super::{full_match, full_topic_match};
 
     #[test]
     fn patterns_mean_what_they_do_in_java() {
@@ -336,18 +336,23 @@ mod tests {
             ("(.{1000}){1000}", "a", Err("expression too large")),
         ];
         for (pattern, text, matches) in table {
-            assert_eq!(whole(pattern).map(|pattern| pattern.is_match(text)), matches, "{pattern}");
-            assert_eq!(whole_topic(pattern).map(|pattern| pattern.is_match(text)), matches, "{pattern} for topics");
+            assert_eq!(full_match(pattern).map(|pattern| pattern.is_match(text)), matches, "{pattern}");
+            assert_eq!(
+                full_topic_match(pattern).map(|pattern| pattern.is_match(text)),
+                matches,
+                "{pattern} for topics"
+            );
         }
-        assert!(whole(r"\pL{1,64}").unwrap().is_match("größe"));
-        assert!(whole_topic(r"\pL{1,1000}").unwrap().is_match("orders"));
+        assert!(full_match(r"\pL{1,64}").unwrap().is_match("größe"));
+        assert!(full_topic_match(r"\pL{1,1000}").unwrap().is_match("orders"));
     }
 
     #[test]
     fn the_deepest_patterns_need_at_most_half_of_a_threads_stack() {
         let check = || {
             for (open, close) in [("(", ")"), ("(", ")*"), ("(a|b", ")*"), ("", "*(?i)")] {
-                let is_accepted = |&depth: &usize| whole(&(open.repeat(depth) + "a" + &close.repeat(depth))).is_ok();
+                let is_accepted =
+                    |&depth: &usize| full_match(&(open.repeat(depth) + "a" + &close.repeat(depth))).is_ok();
                 let deepest = (1..=300).rev().find(is_accepted).unwrap();
                 assert!((50..300).contains(&deepest), "{open}{close}: {deepest}");
             }

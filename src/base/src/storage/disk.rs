@@ -373,7 +373,7 @@ mod tests {
         let path = Path::new("data").join("t-0");
         for (kind, failure) in [
             (InvalidInput, Failure::File),
-            (StorageFull, Failure::Room),
+            (StorageFull, Failure::Space),
             (OutOfMemory, Failure::Device),
             (ResourceBusy, Failure::Device),
         ] {

@@ -9,7 +9,7 @@ pub enum Failure {
     /// close a file. Nothing was done.
     Process,
     /// The device is full, or a disk quota is exhausted.
-    Room,
+    Space,
     /// One file is missing, has the wrong type or an unexpected length, cannot be renamed, or access to it is denied.
     File,
     /// The device has failed. As in Kafka, any unrecognised error is classified this way.
@@ -25,7 +25,7 @@ impl Failure {
         match error.kind() {
             _ if ottla_os::limits::is_exhausted(error) || is_busy(error) => Failure::Process,
             Kind::OutOfMemory | Kind::Interrupted => Failure::Process,
-            Kind::StorageFull | Kind::QuotaExceeded => Failure::Room,
+            Kind::StorageFull | Kind::QuotaExceeded => Failure::Space,
             Kind::NotFound
             | Kind::AlreadyExists
             | Kind::IsADirectory
@@ -43,7 +43,7 @@ impl Failure {
 
     /// Whether the failure is transient, so that this process should retry the operation.
     pub fn passes(self) -> bool {
-        matches!(self, Failure::Process | Failure::Room)
+        matches!(self, Failure::Process | Failure::Space)
     }
 }
 
@@ -58,14 +58,14 @@ mod tests {
 
     #[test]
     fn resource_exhaustion_and_a_full_disk_are_transient() {
-        let codes = [(24, Failure::Process), (12, Failure::Process), (28, Failure::Room), (2, Failure::File)];
+        let codes = [(24, Failure::Process), (12, Failure::Process), (28, Failure::Space), (2, Failure::File)];
         for (code, failure) in
             codes.into_iter().chain([(13, Failure::File), (5, Failure::Device), (30, Failure::Device)])
         {
             assert_eq!(Failure::of(&io::Error::from_raw_os_error(code)), failure, "{code}");
         }
         assert_eq!(Failure::of(&io::ErrorKind::CrossesDevices.into()), Failure::File);
-        assert!(Failure::Process.passes() && Failure::Room.passes());
+        assert!(Failure::Process.passes() && Failure::Space.passes());
         assert!(!Failure::File.passes() && !Failure::Device.passes());
         let of_a_sync = super::super::sync_error(io::Error::from_raw_os_error(12));
         assert_eq!(Failure::of(&of_a_sync), Failure::Device);

@@ -101,7 +101,7 @@ pub async fn leave_isr_when_disk_stalls(node: Arc<Node>) {
     let mut changes = directories.subscribe();
     loop {
         let full = directories.stalled_ids();
-        if full.is_empty() && !directories.any_lacking() {
+        if full.is_empty() && !directories.any_short_of_space() {
             // The sender lives as long as the node.
             let _ = changes.changed().await;
             continue;
@@ -111,7 +111,7 @@ pub async fn leave_isr_when_disk_stalls(node: Arc<Node>) {
         if node.controller.is_kafka() && !directories.metadata_waits() {
             let image = node.metadata.image_full();
             let is_other = |id: &i32| *id != node.id && image.broker(*id).is_some_and(|broker| broker.is_active());
-            let is_full = |it: &&Arc<Replica>| full.contains(&it.directory()) || directories.lacks_space_for(it);
+            let is_full = |it: &&Arc<Replica>| full.contains(&it.directory()) || directories.is_short_of_space_for(it);
             for replica in node.replicas.all().iter().filter(is_full) {
                 let partition = image.partition(replica.topic_id, replica.index);
                 if partition.is_some_and(|it| it.isr.contains(&node.id) && it.isr.iter().any(is_other)) {

@@ -5,7 +5,7 @@
 //! Invariant: nothing is written or locked, and no port is bound. Kafka may be running on the directories.
 
 use super::config::{configuration, connection_limits, log4j_file_beside, notices};
-use super::directories::refuse_zookeeper;
+use super::directories::reject_zookeeper;
 use super::options::Options;
 use crate::controller::peers::FRAME_MAX;
 use crate::node::config::NodeConfig;
@@ -13,7 +13,7 @@ use crate::node::configs::DynamicMaps;
 use crate::security::Security;
 use crate::time;
 use ottla_base::clock::{Clock, Now};
-use ottla_base::config::effect::{Effect, REFUSAL};
+use ottla_base::config::effect::{Effect, REJECTION};
 use ottla_base::config::{Scope, dynamic, keys, table};
 use ottla_base::storage::{DiskStorage, Storage, SyncMode};
 use ottla_base::words::shortened;
@@ -153,7 +153,7 @@ impl Verdict {
             let dirs = config.log_dirs.join(", ");
             return self.obstacles.push(format!("there is no meta.properties in {dirs}: no node has run there"));
         }
-        self.passes(refuse_zookeeper(config, storage, &ensemble, metadata_dir));
+        self.passes(reject_zookeeper(config, storage, &ensemble, metadata_dir));
         let node_id = config.node_id;
         self.passes(ensemble.verify_formatted(cluster_id, node_id).and_then(|()| ensemble.check(storage, node_id)));
         for path in ensemble.dirs.keys().filter(|path| storage.exists(path) && !ottla_os::file::is_writable(path)) {
@@ -260,7 +260,7 @@ impl Verdict {
             for key in set.keys() {
                 let reason = match table::find(scope, key).map(|def| def.effect()) {
                     Some(Effect::NoEffectYet(reason) | Effect::NoMeaning(reason)) => reason,
-                    Some(Effect::Refused(_)) => REFUSAL,
+                    Some(Effect::Rejected(_)) => REJECTION,
                     Some(Effect::Effective) | None => continue,
                 };
                 without_effect.entry((key, reason)).or_default().push(whose.clone());

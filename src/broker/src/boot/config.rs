@@ -18,7 +18,7 @@ use ottla_base::config::{BrokerConfig, Origin, Settings, Sources, VOLUME_VARIABL
 use ottla_base::strict::{self, Strictness};
 use ottla_os::host;
 use ottla_security::JavaOptions;
-use ottla_security::kubernetes::{Kubernetes, Patience};
+use ottla_security::kubernetes::{Kubernetes, RetryPolicy};
 use ottla_store::Store;
 use std::path::Path;
 use tracing::{info, warn};
@@ -67,11 +67,11 @@ fn waits(options: &Options) -> Result<Waits, StartError> {
 pub fn explain_config(options: &Options) -> Result<(Vec<Explained>, Vec<String>), StartError> {
     let mut config = read_config(options, None)?;
     super::memory_limit::detect(&mut config, options)?;
-    let refused =
+    let rejected =
         config.check_supported().err().map(|error| format!("a node with this configuration cannot start: {error}"));
     Ok((
         explain(&config),
-        refused.into_iter().chain(notices(&config, options).iter().map(ToString::to_string)).collect(),
+        rejected.into_iter().chain(notices(&config, options).iter().map(ToString::to_string)).collect(),
     ))
 }
 
@@ -116,7 +116,7 @@ fn read_settings(options: &Options, ephemeral_dir: Option<&Path>) -> Result<Sett
     }
     let machine = Machine(&options.environment);
     let java = JavaOptions::of(|name| machine.variable(name));
-    providers::resolve(&mut settings, &Kubernetes::new(&machine, &java, Patience::Start)).map_err(failed)?;
+    providers::resolve(&mut settings, &Kubernetes::new(&machine, &java, RetryPolicy::Startup)).map_err(failed)?;
     Ok(settings)
 }
 

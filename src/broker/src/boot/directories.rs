@@ -81,7 +81,7 @@ impl Directories {
         if let Some(reason) = unusable.get(&metadata_dir) {
             return Err(metadata_dir_failed(config, reason));
         }
-        refuse_zookeeper(config, &**storage, &ensemble, &metadata_dir)?;
+        reject_zookeeper(config, &**storage, &ensemble, &metadata_dir)?;
         ensemble.verify_formatted(expected_cluster_id, config.node_id).map_err(failed)?;
         let interrupted = ensemble.interrupted(&**storage).filter(|_| check_may_format(config, options, rng).is_ok());
         if ensemble.is_empty() || interrupted.is_some() {
@@ -163,7 +163,7 @@ fn metadata_dir_failed(config: &NodeConfig, reason: &str) -> StartError {
 }
 
 /// Refuses to start a controller on a directory that a Kafka with ZooKeeper has written.
-pub(super) fn refuse_zookeeper(
+pub(super) fn reject_zookeeper(
     config: &NodeConfig,
     storage: &dyn Storage,
     ensemble: &MetaPropertiesEnsemble,

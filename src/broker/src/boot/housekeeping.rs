@@ -77,7 +77,7 @@ async fn run_in(node: Arc<Node>, directory: usize) {
         }),
         after_writes(millis(logs.high_watermark_checkpoint_interval_ms), &node, move |node| {
             node.replicas.checkpoint_in(directory, &[Checkpoint::HighWatermark]);
-            node.replicas.note_in_sync(directory);
+            node.replicas.note_isr_membership(directory);
             node.replicas.check_active_files(directory);
         }),
     );

@@ -89,7 +89,7 @@ pub(super) async fn close_pending_connections(node: &Node, listeners: &[Bound]) 
 async fn register(node: &Arc<Node>, registration: &Registration) -> Result<(), StartError> {
     let id = node.id;
     let timeout_ms = node.config.controller.initial_registration_timeout_ms;
-    let refused = |what: &str, error: &ApiError| {
+    let rejected = |what: &str, error: &ApiError| {
         if error.error != KafkaError::RequestTimedOut {
             return failed(format!("{what} of node {id} was rejected by the controller: {error}"));
         }
@@ -110,7 +110,7 @@ async fn register(node: &Arc<Node>, registration: &Registration) -> Result<(), S
             Err(error) if error.error == KafkaError::UnsupportedVersion => {
                 info!(target: "kafka.server.ControllerRegistrationManager", "[ControllerRegistrationManager id={id}] cannot register yet because the metadata.version does not support KIP-919 controller registration.")
             }
-            Err(error) => return Err(refused("the registration as controller", &error)),
+            Err(error) => return Err(rejected("the registration as controller", &error)),
         }
     }
     node.lifecycle.with(|lifecycle| lifecycle.start(node.clock.now()));
@@ -120,7 +120,7 @@ async fn register(node: &Arc<Node>, registration: &Registration) -> Result<(), S
     tokio::spawn(boxed(assignments::leave_isr_when_disk_stalls(Arc::clone(node))));
     node.lifecycle.reaches(Phase::Running).await;
     match node.lifecycle.with(|lifecycle| lifecycle.end().cloned()) {
-        Some(End::Refused(error)) => Err(refused("the registration as broker", &error)),
+        Some(End::Rejected(error)) => Err(rejected("the registration as broker", &error)),
         _ => Ok(()),
     }
 }
@@ -130,7 +130,7 @@ struct Asked {
     number: u64,
     is_heartbeat: bool,
     sent_ms: u64,
-    answer: Pin<Box<dyn Future<Output = Decided> + Send>>,
+    response: Pin<Box<dyn Future<Output = Decided> + Send>>,
 }
 
 fn ask(
@@ -158,18 +158,18 @@ fn ask(
         Phase::Running => lease.left_ms(now) == 0,
         _ => false,
     };
-    let answer = async move {
+    let response = async move {
         match needs_offset {
             true => node.controller.decide(request, timeout_ms).await,
             false => (node.controller.request(request, timeout_ms).await, -1),
         }
     };
-    Asked { number, is_heartbeat, sent_ms: now.mono_ms, answer: Box::pin(answer) }
+    Asked { number, is_heartbeat, sent_ms: now.mono_ms, response: Box::pin(response) }
 }
 
-async fn answer_to(asked: &mut Option<Asked>) -> Decided {
+async fn response_to(asked: &mut Option<Asked>) -> Decided {
     match asked {
-        Some(asked) => asked.answer.as_mut().await,
+        Some(asked) => asked.response.as_mut().await,
         None => std::future::pending().await,
     }
 }
@@ -203,13 +203,13 @@ async fn run(node: Arc<Node>, registration: Registration) {
             Step::Nothing => return,
         };
         tokio::select! {
-            decided = answer_to(&mut asked) => {
+            decided = response_to(&mut asked) => {
                 if let Some(asked) = asked.take() {
                     if let (Ok(Response::BrokerHeartbeat(reply)), offset) = &decided {
                         let (sent_ms, is_fenced) = (asked.sent_ms, reply.is_fenced);
                         lease.on_heartbeat(Heartbeat { sent_ms, is_fenced, offset: *offset }, node.clock.now());
                     }
-                    take_answer(&node, &asked, decided, &mut last_error);
+                    take_response(&node, &asked, decided, &mut last_error);
                 }
             }
             _ = applied.changed() => {
@@ -256,7 +256,7 @@ fn publish_lease(node: &Node, lease: &mut Lease) {
     node.metadata.set_lease_end(start + Duration::from_millis(lease.left_ms(node.clock.now())));
 }
 
-fn take_answer(node: &Node, asked: &Asked, (result, offset): Decided, last_error: &mut Option<ApiError>) {
+fn take_response(node: &Node, asked: &Asked, (result, offset): Decided, last_error: &mut Option<ApiError>) {
     let error = result.as_ref().err().cloned();
     if let Ok(Response::BrokerHeartbeat(reply)) = &result {
         node.replicas.peers().set_controller_compares_logs(reply.compares_logs);
@@ -265,7 +265,7 @@ fn take_answer(node: &Node, asked: &Asked, (result, offset): Decided, last_error
     // it can fail for a full session timeout.
     let is_repeated = std::mem::replace(last_error, error.clone()) == error;
     let (phase, epoch) = node.lifecycle.with(|lifecycle| {
-        lifecycle.answered(asked.number, result, offset, node.clock.now());
+        lifecycle.on_response(asked.number, result, offset, node.clock.now());
         (lifecycle.phase(), lifecycle.epoch())
     });
     // Followers send the broker epoch to their leaders.
@@ -311,7 +311,7 @@ pub(super) async fn controlled_shutdown(node: &Node) -> Result<(), ShutdownError
     node.lifecycle.reaches(Phase::ShuttingDown).await;
     match node.lifecycle.with(|lifecycle| lifecycle.end().cloned()) {
         Some(End::NotTakenOver) => Err(ShutdownError::NotTakenOver),
-        Some(End::Refused(error)) => Err(ShutdownError::Rejected(error)),
+        Some(End::Rejected(error)) => Err(ShutdownError::Rejected(error)),
         Some(End::NoController) => {
             info!(target: "kafka.server.BrokerLifecycleManager", "[BrokerLifecycleManager id={}] Controlled shutdown failed: no controller responds. This is expected for the last nodes of a cluster that is shutting down.", node.id);
             Ok(())

@@ -19,36 +19,36 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Forwards changed log reports to the broker's lifecycle. Runs until dropped.
 pub(super) async fn run(node: Arc<Node>) {
-    let mut damaged = LogReports::new();
+    let mut corrupt = LogReports::new();
     // How many offsets each replica had lost when it last gave up its leadership.
     let mut handed_over = BTreeMap::new();
     loop {
         let changed = tokio::select! {
             changed = node.replicas.take_log_reports() => changed,
-            () = time::sleep(LOOK_INTERVAL), if !damaged.is_empty() => BTreeMap::new(),
+            () = time::sleep(LOOK_INTERVAL), if !corrupt.is_empty() => BTreeMap::new(),
         };
         for (key, report) in &changed {
             match report.clone().filter(|report| report.lost > 0) {
-                Some(report) => drop(damaged.insert(*key, report)),
-                None => drop((damaged.remove(key), handed_over.remove(key))),
+                Some(report) => drop(corrupt.insert(*key, report)),
+                None => drop((corrupt.remove(key), handed_over.remove(key))),
             }
         }
         if !changed.is_empty() {
             node.lifecycle.notify(|lifecycle| changed.into_iter().for_each(|(key, it)| lifecycle.log_is(key, it)));
         }
         if !node.replicas.peers().controller_compares_logs() {
-            leave_isr(&node, &damaged, &mut handed_over);
+            leave_isr(&node, &corrupt, &mut handed_over);
         }
     }
 }
 
-fn leave_isr(node: &Node, damaged: &LogReports, handed_over: &mut BTreeMap<(Uuid, i32), i64>) {
+fn leave_isr(node: &Node, corrupt: &LogReports, handed_over: &mut BTreeMap<(Uuid, i32), i64>) {
     let image = node.metadata.image_full();
     if !image.metadata_version().is_some_and(|version| version.is_directory_assignment_supported()) {
         return;
     }
     let is_other = |id: &i32| *id != node.id && image.broker(*id).is_some_and(|broker| broker.is_active());
-    for (key, report) in damaged {
+    for (key, report) in corrupt {
         let Some(partition) = image.partition(key.0, key.1) else { continue };
         if !partition.isr.contains(&node.id) || !partition.isr.iter().any(is_other) {
             continue;

@@ -39,7 +39,7 @@ pub async fn run(node: Arc<Node>) {
     let mut changes = directories.subscribe();
     let mut links: HashMap<i32, Link> = HashMap::new();
     loop {
-        if !directories.any_lacking() {
+        if !directories.any_short_of_space() {
             links.clear();
             // The sender lives as long as the node.
             let _ = changes.changed().await;
@@ -69,7 +69,7 @@ pub async fn run(node: Arc<Node>) {
 fn followers_by_leader(node: &Node) -> BTreeMap<i32, Vec<Arc<Replica>>> {
     let mut followers: BTreeMap<i32, Vec<Arc<Replica>>> = BTreeMap::new();
     for replica in node.replicas.all() {
-        if node.replicas.directories().lacks_space_for(&replica)
+        if node.replicas.directories().is_short_of_space_for(&replica)
             && !node.replicas.directories().is_out_of_service(&replica)
             && let Some(position) = replica.fetch_position()
         {
@@ -162,15 +162,15 @@ impl Link {
         // Epoch -1 requests a fetch without a session.
         request.session_epoch = -1;
         let response = fetched::fetch(&mut self.connection, &request, TIMEOUT).await?;
-        let Some(answer) = response.partitions.into_iter().find(|it| it.key == key && it.error == 0) else {
+        let Some(reply) = response.partitions.into_iter().find(|it| it.key == key && it.error == 0) else {
             return Ok(false);
         };
         let fetched = Fetched {
             records: Bytes::new(),
-            high_watermark: answer.high_watermark,
-            log_start_offset: answer.log_start_offset,
-            diverging: answer.diverging,
-            compaction: answer.compaction,
+            high_watermark: reply.high_watermark,
+            log_start_offset: reply.log_start_offset,
+            diverging: reply.diverging,
+            compaction: reply.compaction,
         };
         if let Ok(Follow::Truncate(offset)) = replica.on_fetched(&asked, &fetched) {
             let replicas = Arc::clone(&self.node.replicas);

@@ -36,7 +36,7 @@ pub(super) struct Reserve {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     /// The reserve is as large as it can be on this file system.
-    Whole,
+    Complete,
     /// The disk had too little space for the full reserve.
     Partial,
     /// Only the part for the next start is left.
@@ -47,13 +47,13 @@ impl Reserve {
     /// Reserves [`BYTES`], or as much of that as is free, before clients can fill the disk. A file system that cannot
     /// preallocate has no reserve.
     pub(super) fn take(storage: Arc<dyn Storage>, metadata_dir: &Path, margin_bytes: Option<u64>) -> Reserve {
-        let state = if allocate(&*storage, metadata_dir).is_ok() { State::Whole } else { State::Partial };
+        let state = if allocate(&*storage, metadata_dir).is_ok() { State::Complete } else { State::Partial };
         Reserve { storage, metadata_dir: metadata_dir.to_owned(), margin_bytes, state }
     }
 
     /// Whether [`Reserve::restore`] has nothing to do.
-    pub(super) fn is_whole(&self) -> bool {
-        self.state == State::Whole
+    pub(super) fn is_complete(&self) -> bool {
+        self.state == State::Complete
     }
 
     /// Whether the volume of the reserve has no space left.
@@ -94,7 +94,7 @@ impl Reserve {
         {
             // If this fails although there is enough space, a retry would fail too.
             let _ = allocate(&*self.storage, &self.metadata_dir);
-            self.state = State::Whole;
+            self.state = State::Complete;
         }
     }
 }

@@ -18,16 +18,16 @@ pub(super) async fn run(node: Arc<Node>, mut reserve: Option<Reserve>) {
     let mut states = directories.subscribe();
     let mut writes = node.replicas.changes();
     loop {
-        if !directories.any_lacking() && !directories.is_metadata_disk_full() {
+        if !directories.any_short_of_space() && !directories.is_metadata_disk_full() {
             tokio::select! {
                 // The sender lives as long as the node.
                 _ = states.changed() => continue,
-                () = writes.wait(), if reserve.as_ref().is_some_and(|reserve| !reserve.is_whole()) => {}
+                () = writes.wait(), if reserve.as_ref().is_some_and(|reserve| !reserve.is_complete()) => {}
             }
         }
         let node = Arc::clone(&node);
         let round = move || {
-            make_room(&node, reserve.as_mut());
+            free_disk_space(&node, reserve.as_mut());
             reserve
         };
         let Ok(kept) = tokio::task::spawn_blocking(round).await else { return };
@@ -36,17 +36,17 @@ pub(super) async fn run(node: Arc<Node>, mut reserve: Option<Reserve>) {
     }
 }
 
-fn make_room(node: &Node, reserve: Option<&mut Reserve>) {
+fn free_disk_space(node: &Node, reserve: Option<&mut Reserve>) {
     let directories = node.replicas.directories();
     // Respect the initial task delay, which gives an operator time to raise a retention that is too low.
     let initial_delay_ms = u64::try_from(node.config.logs.initial_task_delay_ms).unwrap_or(0);
     let may_expire = node.clock.now().mono_ms >= initial_delay_ms;
     for directory in (0..directories.all().len()).filter(|directory| !directories.is_offline(*directory)) {
         let space = directories.space(directory);
-        if space.is_lacking() || directories.is_metadata_disk_full() {
+        if space.is_short_of_space() || directories.is_metadata_disk_full() {
             space.measure();
         }
-        if space.is_lacking() {
+        if space.is_short_of_space() {
             // Removals come first, so readers have one interval to finish with what retention deletes now.
             node.replicas.remove_deleted_in(directory);
             if may_expire {
@@ -57,7 +57,7 @@ fn make_room(node: &Node, reserve: Option<&mut Reserve>) {
     let Some(reserve) = reserve else { return };
     if directories.is_metadata_disk_full() || (directories.any_full() && reserve.is_on_full_volume()) {
         reserve.release_part();
-    } else if !reserve.is_whole() {
+    } else if !reserve.is_complete() {
         reserve.restore();
     }
 }

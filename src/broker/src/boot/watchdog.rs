@@ -21,7 +21,7 @@ use tracing::{error, info};
 pub(super) async fn run(node: Arc<Node>, data: Handle, release_spare_worker: impl Fn(), publisher: Sender<Notice>) {
     let progress = &node.progress;
     let directories = node.replicas.directories();
-    let mut watchdog = Watchdog::new(node.patience_ms());
+    let mut watchdog = Watchdog::new(node.stall_timeout_ms());
     let mut changes = directories.subscribe();
     let mut ping: Option<JoinHandle<()>> = None;
     let mut is_calm = true;
@@ -74,7 +74,7 @@ fn log_changes(node: &Node, before: &Verdict, now: &Verdict) {
     for (at, path) in node.progress.disks.paths().enumerate() {
         let hangs = |verdict: &Verdict| verdict.disks.get(at) == Some(&Pace::Hung);
         let path = path.display();
-        let patience_ms = node.patience_ms();
+        let timeout_ms = node.stall_timeout_ms();
         let consequence = match now.out_of_service.contains(&at) {
             true => "Other replicas take over its partitions where they can.",
             false => "Everything that needs it is blocked.",
@@ -83,7 +83,7 @@ fn log_changes(node: &Node, before: &Verdict, now: &Verdict) {
             (false, true) => {
                 error!(
                     target: "kafka.server.LogDirFailureChannel",
-                    "The disk of {path} has not responded for {patience_ms} ms. {consequence} Check the disk: the node \
+                    "The disk of {path} has not responded for {timeout_ms} ms. {consequence} Check the disk: the node \
                      recovers by itself when it responds again."
                 );
             }

@@ -4,7 +4,7 @@
 //! describe the client's group or the cluster.
 
 use super::diagnoses::gather;
-use super::{Answer, Refusal, User};
+use super::{HttpResult, Rejection, User};
 use crate::node::Node;
 use crate::server::handlers::observations::Part;
 use ottla_diagnostics::Coverage;
@@ -14,24 +14,24 @@ use serde_json::json;
 use std::sync::Arc;
 
 /// Responds to a GET. Neither a mark nor a topic name has characters that a URL must encode.
-pub async fn get(node: &Arc<Node>, user: &User, query: &str) -> Answer {
+pub async fn get(node: &Arc<Node>, user: &User, query: &str) -> HttpResult {
     let (mut since, mut topic) = (None, None);
     for parameter in query.split('&').filter(|it| !it.is_empty()) {
         match parameter.split_once('=').unwrap_or((parameter, "")) {
             ("since", mark) => {
                 let invalid =
-                    |_| Refusal::bad(format!("since is {mark:?}, but must be a mark from POST /control/mark"));
+                    |_| Rejection::bad(format!("since is {mark:?}, but must be a mark from POST /control/mark"));
                 since = Some(mark.parse().map_err(invalid)?);
             }
             ("topic", name) => topic = Some(name),
-            (name, _) => return Err(Refusal::bad(format!("unknown parameter {name:?}. Use since or topic"))),
+            (name, _) => return Err(Rejection::bad(format!("unknown parameter {name:?}. Use since or topic"))),
         }
     }
     list(node, user, since, topic).await
 }
 
 /// Returns the activity since a mark, or else since startup or the last reset.
-pub async fn list(node: &Arc<Node>, user: &User, since: Option<i64>, topic: Option<&str>) -> Answer {
+pub async fn list(node: &Arc<Node>, user: &User, since: Option<i64>, topic: Option<&str>) -> HttpResult {
     let (nodes, unreached) = gather::<Facts>(node, Part::Activity).await?;
     let coverage = if unreached.is_empty() { Coverage::AllBrokers } else { Coverage::SomeBrokers };
     let scope = Scope { since: since.unwrap_or(0).max(0), coverage };
@@ -45,7 +45,7 @@ pub async fn list(node: &Arc<Node>, user: &User, since: Option<i64>, topic: Opti
         Visible::Clients => topic.is_none() && user.may(Operation::Describe, Resource::Cluster),
     };
     let summarizing = tokio::task::spawn_blocking(move || json!(summarize(&nodes, scope, &may_see)));
-    let mut report = summarizing.await.map_err(|_| Refusal::stopping())?;
+    let mut report = summarizing.await.map_err(|_| Rejection::stopping())?;
     report["unreached"] = json!(unreached);
     Ok(report)
 }

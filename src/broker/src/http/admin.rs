@@ -7,11 +7,11 @@
 //! `--test-controls` or `--ui-write`.
 
 use super::binding::{Acceptor, AllBusy, Connection, single_request};
-use super::guard::{Hosts, Refused};
+use super::guard::{Hosts, RejectedRequest};
 use super::login::{self, Endpoint};
 use super::reader::Reader;
 use super::{activity, controls, diagnoses, metrics, pandaproxy, probes, redpanda_probes, ui};
-use crate::http::{self, Answer, BindError, Bound, Refusal, Response};
+use crate::http::{self, BindError, Bound, HttpResult, Rejection, Response};
 use crate::node::{Node, redpanda};
 use crate::telemetry::report::{self, STANDING_WARNING};
 use crate::time;
@@ -77,14 +77,14 @@ pub fn open(
         report::open(dir, node.id, &node.config.broker.unknown_setting_warnings())?;
     }
     if ui.is_some() {
-        tracing::info!(target: LOGGER, "The web UI is at {url}/, for {}", who(Endpoint::Page));
+        tracing::info!(target: LOGGER, "The web UI is at {url}/, for {}", who(Endpoint::WebUi));
     }
     if node.testing.ui_writes {
         let limit = match node.security.authorization {
             Some(_) => "as far as their ACLs allow",
             None => "and no authorizer limits them",
         };
-        let who = who(Endpoint::Page);
+        let who = who(Endpoint::WebUi);
         tracing::info!(target: LOGGER, "The web UI can change and delete topics, records, groups and schemas, for {who}, {limit}");
     }
     let metrics = Arc::new(metrics::Exporter::new(node, data.clone(), commit));
@@ -132,16 +132,16 @@ async fn serve(mut stream: TcpStream, connection: Arc<Connection>, admin: Arc<Ad
 }
 
 impl Admin {
-    async fn respond(&self, request: Result<Request<Incoming>, Refused>, connection: &Connection) -> Response {
+    async fn respond(&self, request: Result<Request<Incoming>, RejectedRequest>, connection: &Connection) -> Response {
         let anonymous = || Reader::anonymous(&self.node, connection.peer);
         let request = match request {
             Ok(request) => request,
             // A failed probe restarts the node, so every caller gets the status. The body is omitted because it can
             // name topics.
-            Err(Refused { path, .. }) if probes::PATHS.contains(&path.as_str()) => {
-                return http::text(probes::answer(&self.node, &path, &anonymous()).0, "");
+            Err(RejectedRequest { path, .. }) if probes::PATHS.contains(&path.as_str()) => {
+                return http::text(probes::respond(&self.node, &path, &anonymous()).0, "");
             }
-            Err(refused) => return refused.refusal.response(),
+            Err(rejected) => return rejected.rejection.response(),
         };
         let path = request.uri().path();
         let file = self.ui.as_ref().and_then(|_| ui::file(path));
@@ -149,14 +149,14 @@ impl Admin {
             || self.ui.is_some() && path.starts_with("/api/")
             || self.node.testing.observer.is_some() && [DIAGNOSES_PATH, ACTIVITY_PATH].contains(&path);
         if is_call {
-            return self.call(request, connection).await.unwrap_or_else(Refusal::response);
+            return self.call(request, connection).await.unwrap_or_else(Rejection::response);
         }
         match path {
             _ if !matches!(*request.method(), Method::GET | Method::HEAD) && !path.starts_with("/control/") => {
                 http::text(StatusCode::METHOD_NOT_ALLOWED, "the method must be GET or HEAD\n")
             }
             _ if probes::PATHS.contains(&path) => {
-                let (status, text) = probes::answer(&self.node, path, &anonymous());
+                let (status, text) = probes::respond(&self.node, path, &anonymous());
                 http::text(status, text)
             }
             _ if file.is_some() && pandaproxy::is_startup_check(&self.node, &request) => {
@@ -165,7 +165,7 @@ impl Admin {
             _ if redpanda_probes::PATHS.contains(&path) && redpanda::is_active(&self.node.config) => {
                 redpanda_probes::respond(&self.node, path, &anonymous())
             }
-            "/metrics" => self.scrape(request.headers(), connection).await.unwrap_or_else(Refusal::response),
+            "/metrics" => self.scrape(request.headers(), connection).await.unwrap_or_else(Rejection::response),
             _ => file.unwrap_or_else(|| {
                 let hint = match path {
                     "/" => "the web UI needs --ui; ",
@@ -182,7 +182,7 @@ impl Admin {
         }
     }
 
-    async fn scrape(&self, headers: &HeaderMap, connection: &Connection) -> Answer<Response> {
+    async fn scrape(&self, headers: &HeaderMap, connection: &Connection) -> HttpResult<Response> {
         let reader = Reader::of_scrape(&self.node, &self.logins, headers, connection.peer).await?;
         Ok(match Arc::clone(&self.metrics).scrape(reader).await {
             Some(page) => http::text(StatusCode::OK, page),
@@ -191,18 +191,18 @@ impl Admin {
     }
 
     /// Handles a control, a request for the diagnoses or the record activity, or a query of the UI.
-    async fn call(&self, request: Request<Incoming>, connection: &Connection) -> Answer<Response> {
+    async fn call(&self, request: Request<Incoming>, connection: &Connection) -> HttpResult<Response> {
         let node = &self.node;
         if !node.config.roles.broker {
-            return Err(Refusal::conflict("this node is a controller only: ask a broker"));
+            return Err(Rejection::conflict("this node is a controller only: ask a broker"));
         } else if !node.serves.load(Ordering::Acquire) {
-            return Err(Refusal::unavailable("the node is starting"));
+            return Err(Rejection::unavailable("the node is starting"));
         }
         let (head, body) = request.into_parts();
         let path = head.uri.path().to_owned();
-        let endpoint = if path.starts_with("/control") { Endpoint::Controls } else { Endpoint::Page };
+        let endpoint = if path.starts_with("/control") { Endpoint::Controls } else { Endpoint::WebUi };
         let user = self.logins.user(node, &head.headers, connection.peer, endpoint).await?;
-        let stops = |_| Refusal::stopping();
+        let stops = |_| Rejection::stopping();
         if let Some(controls) = self.controls.clone().filter(|_| endpoint == Endpoint::Controls) {
             let permit = controls.admit(&user)?;
             let body = http::read_json(body).await?;
@@ -220,28 +220,28 @@ impl Admin {
         let body = http::read_json(body).await?;
         if path == DIAGNOSES_PATH || path == ACTIVITY_PATH {
             if head.method != Method::GET {
-                return Err(Refusal::method("GET"));
+                return Err(Rejection::method("GET"));
             }
             let (node, slot) = (Arc::clone(node), Arc::clone(&self.queries).acquire_owned().await.ok());
-            let answering = async move {
-                let answer = match path.as_str() {
+            let responding = async move {
+                let response = match path.as_str() {
                     ACTIVITY_PATH => activity::get(&node, &user, head.uri.query().unwrap_or_default()).await?,
                     _ => diagnoses::list(&node, &user).await?,
                 };
-                Ok(http::json(StatusCode::OK, http::with_slot(format!("{answer}\n"), slot)))
+                Ok(http::json(StatusCode::OK, http::with_slot(format!("{response}\n"), slot)))
             };
-            return self.data.spawn(boxed(answering)).await.map_err(stops)?;
+            return self.data.spawn(boxed(responding)).await.map_err(stops)?;
         }
-        let (Some(ui), Method::POST) = (self.ui.clone(), head.method) else { return Err(Refusal::method("POST")) };
+        let (Some(ui), Method::POST) = (self.ui.clone(), head.method) else { return Err(Rejection::method("POST")) };
         // Small responses need no permit, so the UI's navigation loads even while slow clients are reading records.
         let is_small = ["/api/node", "/api/brokers"].contains(&path.as_str());
         let slot = if is_small { None } else { Arc::clone(&self.queries).acquire_owned().await.ok() };
         let (caller, _waiting) = oneshot::channel();
-        let answering = async move {
+        let responding = async move {
             let _large_body = large_body;
-            let answer = ui.answer(&user, path.trim_start_matches("/api/"), body, caller).await?;
-            Ok(http::json(StatusCode::OK, http::with_slot(answer, slot)))
+            let response = ui.respond(&user, path.trim_start_matches("/api/"), body, caller).await?;
+            Ok(http::json(StatusCode::OK, http::with_slot(response, slot)))
         };
-        self.data.spawn(boxed(answering)).await.map_err(stops)?
+        self.data.spawn(boxed(responding)).await.map_err(stops)?
     }
 }

@@ -9,8 +9,8 @@
 //! Its port, 8443, is secured like the controller listener, so it requires a client certificate from the cluster CA.
 
 use super::binding::{Acceptor, single_request};
-use super::guard::{Hosts, Refused};
-use super::{Bound, Refusal, Response, json};
+use super::guard::{Hosts, RejectedRequest};
+use super::{Bound, Rejection, Response, json};
 use crate::node::Node;
 use crate::replica::recovery::Remaining;
 use hyper::body::Incoming;
@@ -52,17 +52,17 @@ impl Agent {
         self.node.get_or_init(|| Arc::clone(node));
     }
 
-    fn respond(&self, request: Result<Request<Incoming>, Refused>) -> Response {
-        let refusal = match request {
-            Err(refused) => refused.refusal,
+    fn respond(&self, request: Result<Request<Incoming>, RejectedRequest>) -> Response {
+        let rejection = match request {
+            Err(rejected) => rejected.rejection,
             Ok(request) if request.uri().path().trim_end_matches('/') != PATH => {
-                Refusal::missing(format!("there is only {PATH}"))
+                Rejection::missing(format!("there is only {PATH}"))
             }
-            Ok(request) if request.method() != Method::GET => Refusal::method("GET"),
-            Ok(_) if !self.is_broker => Refusal::missing("this node is a controller only, and has no broker state"),
+            Ok(request) if request.method() != Method::GET => Rejection::method("GET"),
+            Ok(_) if !self.is_broker => Rejection::missing("this node is a controller only, and has no broker state"),
             Ok(_) => return json(StatusCode::OK, self.state().to_string().into()),
         };
-        refusal.response()
+        rejection.response()
     }
 
     fn state(&self) -> Value {

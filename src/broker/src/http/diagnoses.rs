@@ -3,7 +3,7 @@
 //! Invariant: a reader gets a diagnosis only if it may describe every resource that the diagnosis names. It sees a
 //! client id only if it may describe the client's group or the cluster.
 
-use super::{Answer, Refusal, User};
+use super::{HttpResult, Rejection, User};
 use crate::node::Node;
 use crate::node::observer::ClientConnections;
 use crate::server::handlers::observations::{self, Part};
@@ -23,14 +23,14 @@ const AGE_MS_MAX: i64 = 3_600_000;
 /// The size limit of a broker's response. It allows for full observation tables with the longest possible names.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
-pub async fn list(node: &Arc<Node>, user: &User) -> Answer {
+pub async fn list(node: &Arc<Node>, user: &User) -> HttpResult {
     let (nodes, unreached) = gather::<Observations>(node, Part::Observations).await?;
     let coverage = if unreached.is_empty() { Coverage::AllBrokers } else { Coverage::SomeBrokers };
     let since_ms = node.clock.now().wall_ms - AGE_MS_MAX;
     let ids = if user.may(Operation::Describe, Resource::Cluster) { ClientIds::All } else { ClientIds::OfGroups };
     let cases = tokio::task::spawn_blocking(move || Cases::find(&nodes, coverage, ids))
         .await
-        .map_err(|_| Refusal::stopping())?;
+        .map_err(|_| Rejection::stopping())?;
     let all = cases.merge_visible(|it| it.time_ms >= since_ms && may_read(user, it));
     let describe = |it: &Diagnosis| {
         let mut value = json!(it);
@@ -41,14 +41,14 @@ pub async fn list(node: &Arc<Node>, user: &User) -> Answer {
     Ok(json!({ "more": all.len() - listed.len(), "diagnoses": listed, "unreached": unreached }))
 }
 
-pub async fn clients(node: &Arc<Node>, user: &User) -> Answer {
+pub async fn clients(node: &Arc<Node>, user: &User) -> HttpResult {
     user.authorize(Operation::Describe, Resource::Cluster)?;
     let (nodes, unreached) = gather::<ClientConnections>(node, Part::Connections).await?;
     let clients = Vec::from_iter(nodes.iter().flat_map(|it| &it.listed));
     Ok(json!({ "clients": clients, "more": nodes.iter().map(|it| it.more).sum::<usize>(), "unreached": unreached }))
 }
 
-pub async fn rebalances(node: &Arc<Node>, user: &User, group: &str) -> Answer {
+pub async fn rebalances(node: &Arc<Node>, user: &User, group: &str) -> HttpResult {
     user.authorize(Operation::Describe, Resource::Group(group))?;
     let (nodes, unreached) = gather::<Observations>(node, Part::Observations).await?;
     Ok(json!({ "rebalances": ottla_diagnostics::rebalances(&nodes, group), "unreached": unreached }))
@@ -65,9 +65,12 @@ fn may_read(user: &User, diagnosis: &Diagnosis) -> bool {
 }
 
 /// Returns the requested data of each broker that responded, and the ids of the other brokers.
-pub async fn gather<T: DeserializeOwned + Send + 'static>(node: &Arc<Node>, part: Part) -> Answer<(Vec<T>, Vec<i32>)> {
+pub async fn gather<T: DeserializeOwned + Send + 'static>(
+    node: &Arc<Node>,
+    part: Part,
+) -> HttpResult<(Vec<T>, Vec<i32>)> {
     if node.testing.observer.is_none() {
-        return Err(Refusal::missing("the diagnoses are off. Start the node with --diagnoses"));
+        return Err(Rejection::missing("the diagnoses are off. Start the node with --diagnoses"));
     }
     let mut unreached = Vec::from_iter(node.metadata.image().brokers().map(|broker| broker.id));
     let mut asked = JoinSet::new();

@@ -1,6 +1,6 @@
 //! Reads the fields of a JSON body. An error names the field, its value and what is allowed.
 
-use crate::http::{Answer, Refusal};
+use crate::http::{HttpResult, Rejection};
 use serde_json::{Map, Value};
 use std::ops::RangeInclusive;
 
@@ -14,7 +14,7 @@ const NAME_BYTES_MAX: usize = i16::MAX as usize;
 pub struct Fields(Map<String, Value>);
 
 impl Fields {
-    pub fn parse(body: Value, allowed: &[&str]) -> Answer<Fields> {
+    pub fn parse(body: Value, allowed: &[&str]) -> HttpResult<Fields> {
         let Value::Object(mut fields) = body else { return Err(invalid("the body", &body, "a JSON object")) };
         if let Some(name) = fields.keys().find(|name| !allowed.contains(&name.as_str())) {
             return Err(unknown("field", name, allowed));
@@ -36,25 +36,25 @@ impl Fields {
         name: &str,
         read: impl Fn(&'a Value) -> Option<T>,
         allowed: &str,
-    ) -> Answer<Option<T>> {
+    ) -> HttpResult<Option<T>> {
         self.get(name).map(|value| read(value).ok_or_else(|| invalid(name, value, allowed))).transpose()
     }
 
     /// Reads a string of any length.
-    pub fn text(&self, name: &str) -> Answer<Option<&str>> {
+    pub fn text(&self, name: &str) -> HttpResult<Option<&str>> {
         self.read(name, Value::as_str, "a string")
     }
 
-    pub fn name(&self, name: &str) -> Answer<Option<&str>> {
+    pub fn name(&self, name: &str) -> HttpResult<Option<&str>> {
         let allowed = format!("a string of at most {NAME_BYTES_MAX} bytes");
         self.read(name, |value| value.as_str().filter(|text| text.len() <= NAME_BYTES_MAX), &allowed)
     }
 
-    pub fn required_name(&self, name: &str) -> Answer<&str> {
+    pub fn required_name(&self, name: &str) -> HttpResult<&str> {
         self.name(name)?.ok_or_else(|| missing_field(name))
     }
 
-    pub fn number(&self, name: &str, range: RangeInclusive<i64>) -> Answer<Option<i64>> {
+    pub fn number(&self, name: &str, range: RangeInclusive<i64>) -> HttpResult<Option<i64>> {
         // JavaScript and Python write some whole numbers as 1e3 or 1000.0.
         let integer =
             |value: &Value| value.as_i64().or(value.as_f64().filter(|it| it.fract() == 0.0).map(|it| it as i64));
@@ -62,37 +62,37 @@ impl Fields {
         self.read(name, |value| integer(value).filter(|number| range.contains(number)), &allowed)
     }
 
-    pub fn required_number(&self, name: &str, range: RangeInclusive<i64>) -> Answer<i64> {
+    pub fn required_number(&self, name: &str, range: RangeInclusive<i64>) -> HttpResult<i64> {
         self.number(name, range)?.ok_or_else(|| missing_field(name))
     }
 
     /// Reads a partition index or an id.
-    pub fn index(&self, name: &str) -> Answer<Option<i32>> {
+    pub fn index(&self, name: &str) -> HttpResult<Option<i32>> {
         Ok(self.number(name, 0..=i32::MAX.into())?.map(|number| number as i32))
     }
 
-    pub fn required_index(&self, name: &str) -> Answer<i32> {
+    pub fn required_index(&self, name: &str) -> HttpResult<i32> {
         self.index(name)?.ok_or_else(|| missing_field(name))
     }
 
-    pub fn flag(&self, name: &str) -> Answer<bool> {
+    pub fn flag(&self, name: &str) -> HttpResult<bool> {
         Ok(self.read(name, Value::as_bool, "true or false")?.unwrap_or(false))
     }
 }
 
-fn missing_field(name: &str) -> Refusal {
-    Refusal::bad(format!("the field {name} is required"))
+fn missing_field(name: &str) -> Rejection {
+    Rejection::bad(format!("the field {name} is required"))
 }
 
-pub fn invalid(name: &str, value: &Value, allowed: &str) -> Refusal {
-    Refusal::bad(format!("{name} is {}, but must be {allowed}", shown(value)))
+pub fn invalid(name: &str, value: &Value, allowed: &str) -> Rejection {
+    Rejection::bad(format!("{name} is {}, but must be {allowed}", shown(value)))
 }
 
 /// Rejects a name that is not in `allowed`, and suggests the most similar one.
-pub fn unknown(kind: &str, name: &str, allowed: &[&str]) -> Refusal {
+pub fn unknown(kind: &str, name: &str, allowed: &[&str]) -> Rejection {
     let hint = nearest(name, allowed).map(|known| format!(" (did you mean {known}?)")).unwrap_or_default();
     let allowed = if allowed.is_empty() { "none".to_owned() } else { allowed.join(", ") };
-    Refusal::bad(format!("the {kind} {} is not known{hint}; expected one of: {allowed}", shown(&name.into())))
+    Rejection::bad(format!("the {kind} {} is not known{hint}; expected one of: {allowed}", shown(&name.into())))
 }
 
 /// Returns the most similar name, if `typed` could be a misspelling of it.

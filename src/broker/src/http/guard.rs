@@ -9,7 +9,7 @@
 //! Deliberately absent: `User-Agent`, which a script may replace.
 
 use super::origins::{self, InvalidOrigin, ORIGINS_VARIABLE, Origin};
-use super::{Refusal, Response};
+use super::{Rejection, Response};
 use hyper::body::Incoming;
 use hyper::header::{ACCEPT_LANGUAGE, HOST, HeaderValue, ORIGIN};
 use hyper::http::uri::Authority;
@@ -40,9 +40,9 @@ pub struct Hosts {
 }
 
 #[derive(Debug)]
-pub struct Refused {
+pub struct RejectedRequest {
     pub path: String,
-    pub refusal: Refusal,
+    pub rejection: Rejection,
 }
 
 impl Hosts {
@@ -75,7 +75,7 @@ impl Hosts {
         &self,
         local: SocketAddr,
         is_for_programs: fn(&str) -> bool,
-        respond: impl Fn(Result<Request<Incoming>, Refused>) -> F,
+        respond: impl Fn(Result<Request<Incoming>, RejectedRequest>) -> F,
     ) -> impl Service<
         Request<Incoming>,
         Response = Response,
@@ -94,7 +94,7 @@ impl Hosts {
                     Break(response)
                 }
                 Ok(()) => Continue(respond(Ok(request))),
-                Err(refusal) => Continue(respond(Err(Refused { path: path.to_owned(), refusal }))),
+                Err(rejection) => Continue(respond(Err(RejectedRequest { path: path.to_owned(), rejection }))),
             };
             async move {
                 let mut response = match next {
@@ -109,7 +109,7 @@ impl Hosts {
         })
     }
 
-    fn check(&self, headers: &HeaderMap, local: IpAddr, is_for_programs: bool) -> Result<(), Refusal> {
+    fn check(&self, headers: &HeaderMap, local: IpAddr, is_for_programs: bool) -> Result<(), Rejection> {
         let is_loopback = local.to_canonical().is_loopback();
         let must_be_own = match is_loopback {
             true => is_browser(headers) || !is_for_programs,
@@ -119,7 +119,7 @@ impl Hosts {
         let is_allowed = |name: String| self.is_own(&name) || !is_loopback && is_private(&name);
         let mut hosts = headers.get_all(HOST).iter().map(text);
         if must_be_own && let Some(host) = hosts.find(|host| !name_in(host).is_some_and(is_allowed)) {
-            return Err(Refusal::forbidden(format!(
+            return Err(Rejection::forbidden(format!(
                 "the Host {host:?} is not allowed; use localhost, an IP address, or a name listed in {HOSTS_VARIABLE}"
             )));
         }
@@ -137,7 +137,7 @@ impl Hosts {
         self.origins.contains(&Origin::parse(value.to_str().ok()?)?).then_some(value)
     }
 
-    fn check_same_origin(&self, headers: &HeaderMap) -> Result<(), Refusal> {
+    fn check_same_origin(&self, headers: &HeaderMap) -> Result<(), Rejection> {
         let matches_host = |origin: &str| {
             let site = origin.strip_prefix("http://").or(origin.strip_prefix("https://"));
             site.zip(headers.get(HOST))
@@ -149,7 +149,7 @@ impl Hosts {
                 && Origin::parse(origin).is_some_and(|origin| self.listed.contains(&normalized(&origin.host)))
         };
         match headers.get_all(ORIGIN).iter().map(text).find(|origin| !matches_host(origin) && !is_proxied(origin)) {
-            Some(origin) => Err(Refusal::forbidden(format!(
+            Some(origin) => Err(Rejection::forbidden(format!(
                 "the Origin {origin:?} is not allowed; it must be absent, match this listener, or be listed in \
                  {ORIGINS_VARIABLE}"
             ))),
@@ -181,10 +181,10 @@ fn is_private(name: &str) -> bool {
 
 /// Rejects embedding by another site. An HTML tag sends no `Origin`, and its `onload` reveals whether a path exists.
 /// Following a link is allowed.
-fn check_embedding(headers: &HeaderMap) -> Result<(), Refusal> {
+fn check_embedding(headers: &HeaderMap) -> Result<(), Rejection> {
     let is_foreign = headers.get(FETCH_SITE).is_some_and(|site| site == "cross-site" || site == "same-site");
     if is_foreign && headers.get(FETCH_DEST).is_some_and(|destination| destination != "document") {
-        return Err(Refusal::forbidden("another site may link to this address, but may not load it"));
+        return Err(Rejection::forbidden("another site may link to this address, but may not load it"));
     }
     Ok(())
 }

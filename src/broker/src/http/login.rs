@@ -3,7 +3,7 @@
 //! Invariant: HTTP requires the same login, certificate and permissions as the Kafka protocol. Every request carries
 //! its credentials, so a changed or removed password takes effect immediately.
 
-use super::{Answer, Refusal};
+use super::{HttpResult, Rejection};
 use crate::node::Node;
 use crate::security::authorization::{Audit, Caller, OneLine};
 use crate::security::listeners::Guard;
@@ -72,13 +72,13 @@ impl User {
         authorization.is_some_and(|all| all.with(|acls| acls.grants_by_name(principal, *address, operation, resource)))
     }
 
-    pub fn authorize(&self, operation: Operation, resource: Resource<'_>) -> Answer<()> {
-        if self.is_allowed(operation, resource, Audit::Refusal) {
+    pub fn authorize(&self, operation: Operation, resource: Resource<'_>) -> HttpResult<()> {
+        if self.is_allowed(operation, resource, Audit::Rejection) {
             return Ok(());
         }
         let (kind, name) = resource.parts();
         let user = &self.caller.principal;
-        Err(Refusal::forbidden(format!("{user} is missing the permission {operation} on {kind:?} {name:?}")))
+        Err(Rejection::forbidden(format!("{user} is missing the permission {operation} on {kind:?} {name:?}")))
     }
 
     fn is_allowed(&self, operation: Operation, resource: Resource<'_>, audit: Audit) -> bool {
@@ -93,11 +93,11 @@ pub enum Endpoint {
     /// The test controls, which need no login if every Kafka client is ANONYMOUS.
     Controls,
     /// The web UI, which always needs a login on a node with an authorizer.
-    Page,
+    WebUi,
 }
 
 fn needs_login(node: &Node, guards: &[Option<Arc<Guard>>], endpoint: Endpoint) -> bool {
-    !are_open(guards) || endpoint == Endpoint::Page && node.security.authorization.is_some()
+    !are_open(guards) || endpoint == Endpoint::WebUi && node.security.authorization.is_some()
 }
 
 /// Whether no listener of the broker asks its clients to authenticate.
@@ -141,7 +141,7 @@ impl Logins {
         headers: &HeaderMap,
         peer: SocketAddr,
         endpoint: Endpoint,
-    ) -> Answer<User> {
+    ) -> HttpResult<User> {
         let guards = Vec::from_iter(node.security.of_broker(&node.config).into_values());
         if !needs_login(node, &guards, endpoint) {
             return Ok(User::anonymous(node, peer));
@@ -156,7 +156,7 @@ impl Logins {
     }
 
     /// Returns whether a request has the token that opens `/metrics`. Any other Bearer token is an error.
-    pub(super) async fn is_scraper(&self, node: &Arc<Node>, headers: &HeaderMap) -> Answer<bool> {
+    pub(super) async fn is_scraper(&self, node: &Arc<Node>, headers: &HeaderMap) -> HttpResult<bool> {
         let Some(Credentials::Token(token)) = headers.get(AUTHORIZATION).and_then(bearer) else { return Ok(false) };
         let (node, permit) = (Arc::clone(node), Arc::clone(&self.0).acquire_owned().await);
         let checking = tokio::task::spawn_blocking(move || {
@@ -166,7 +166,7 @@ impl Logins {
         match checking.await {
             Ok(true) => Ok(true),
             Ok(false) => Err(unauthorized("the token is not that of OTTLA_METRICS_TOKEN_FILE")),
-            Err(_) => Err(Refusal::stopping()),
+            Err(_) => Err(Rejection::stopping()),
         }
     }
 
@@ -178,7 +178,7 @@ impl Logins {
         headers: &HeaderMap,
         peer: SocketAddr,
         certified: Option<String>,
-    ) -> Answer<User> {
+    ) -> HttpResult<User> {
         // The connection may date from before the listener required certificates.
         if guard.requires_certificates() && certified.is_none() {
             return Err(unauthorized("this node needs a client certificate"));
@@ -206,7 +206,7 @@ impl Logins {
         guards: Vec<Arc<Guard>>,
         (header, given): (&HeaderValue, Credentials),
         peer: SocketAddr,
-    ) -> Answer<User> {
+    ) -> HttpResult<User> {
         let delay = guards.iter().map(|guard| guard.failure_delay).max().unwrap_or_default();
         let (who, reason) = match &given {
             Credentials::Password(name, _) => {
@@ -247,8 +247,8 @@ impl Logins {
     }
 }
 
-fn unauthorized(text: &str) -> Refusal {
-    Refusal::new(StatusCode::UNAUTHORIZED, text)
+fn unauthorized(text: &str) -> Rejection {
+    Rejection::new(StatusCode::UNAUTHORIZED, text)
 }
 
 enum Credentials {

@@ -15,46 +15,46 @@ const POLICY: &str =
     "default-src 'self'; img-src 'self' data:; frame-ancestors 'none'; base-uri 'none'; form-action 'none'";
 
 pub type Response = hyper::Response<Full<Bytes>>;
-pub type Answer<T = Value> = Result<T, Refusal>;
+pub type HttpResult<T = Value> = Result<T, Rejection>;
 
 /// An HTTP error: its status, and a sentence for the caller.
 #[derive(Debug)]
-pub struct Refusal {
+pub struct Rejection {
     pub status: StatusCode,
     pub text: String,
 }
 
-impl Refusal {
-    pub fn new(status: StatusCode, text: impl Into<String>) -> Refusal {
-        Refusal { status, text: text.into() }
+impl Rejection {
+    pub fn new(status: StatusCode, text: impl Into<String>) -> Rejection {
+        Rejection { status, text: text.into() }
     }
 
-    pub fn bad(text: impl Into<String>) -> Refusal {
-        Refusal::new(StatusCode::BAD_REQUEST, text)
+    pub fn bad(text: impl Into<String>) -> Rejection {
+        Rejection::new(StatusCode::BAD_REQUEST, text)
     }
 
-    pub fn forbidden(text: impl Into<String>) -> Refusal {
-        Refusal::new(StatusCode::FORBIDDEN, text)
+    pub fn forbidden(text: impl Into<String>) -> Rejection {
+        Rejection::new(StatusCode::FORBIDDEN, text)
     }
 
-    pub fn missing(text: impl Into<String>) -> Refusal {
-        Refusal::new(StatusCode::NOT_FOUND, text)
+    pub fn missing(text: impl Into<String>) -> Rejection {
+        Rejection::new(StatusCode::NOT_FOUND, text)
     }
 
-    pub fn method(allowed: &str) -> Refusal {
-        Refusal::new(StatusCode::METHOD_NOT_ALLOWED, format!("the method is not allowed here; allowed: {allowed}"))
+    pub fn method(allowed: &str) -> Rejection {
+        Rejection::new(StatusCode::METHOD_NOT_ALLOWED, format!("the method is not allowed here; allowed: {allowed}"))
     }
 
-    pub fn conflict(text: impl Into<String>) -> Refusal {
-        Refusal::new(StatusCode::CONFLICT, text)
+    pub fn conflict(text: impl Into<String>) -> Rejection {
+        Rejection::new(StatusCode::CONFLICT, text)
     }
 
-    pub fn unavailable(text: impl Into<String>) -> Refusal {
-        Refusal::new(StatusCode::SERVICE_UNAVAILABLE, text)
+    pub fn unavailable(text: impl Into<String>) -> Rejection {
+        Rejection::new(StatusCode::SERVICE_UNAVAILABLE, text)
     }
 
-    pub(super) fn stopping() -> Refusal {
-        Refusal::unavailable("the node is shutting down")
+    pub(super) fn stopping() -> Rejection {
+        Rejection::unavailable("the node is shutting down")
     }
 
     pub fn response(self) -> Response {
@@ -104,26 +104,26 @@ pub fn with_slot<B: AsRef<[u8]> + Send + 'static>(body: B, slot: Option<OwnedSem
 }
 
 /// Reads at most `bytes_max` bytes. Chunks are copied on arrival, because retaining a one-byte chunk costs 40 bytes.
-pub async fn read_body(body: &mut Incoming, bytes_max: usize) -> Answer<Vec<u8>> {
+pub async fn read_body(body: &mut Incoming, bytes_max: usize) -> HttpResult<Vec<u8>> {
     let mut bytes = Vec::new();
     while body.size_hint().lower().saturating_add(bytes.len() as u64) <= bytes_max as u64 {
         let Some(frame) = body.frame().await else { return Ok(bytes) };
-        let frame = frame.map_err(|error| Refusal::bad(format!("the body cannot be read: {error}")))?;
+        let frame = frame.map_err(|error| Rejection::bad(format!("the body cannot be read: {error}")))?;
         bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
     }
-    Err(Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, format!("a body may have at most {bytes_max} bytes")))
+    Err(Rejection::new(StatusCode::PAYLOAD_TOO_LARGE, format!("a body may have at most {bytes_max} bytes")))
 }
 
 /// Reads a JSON body. The content type is ignored, because `curl -d` declares form data. An empty body counts as `{}`.
-pub async fn read_json(mut body: Incoming) -> Answer {
+pub async fn read_json(mut body: Incoming) -> HttpResult {
     let bytes = read_body(&mut body, BODY_BYTES_MAX).await?;
     let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).trim_ascii();
     if values_in(text) > BODY_VALUES_MAX {
-        return Err(Refusal::new(
+        return Err(Rejection::new(
             StatusCode::PAYLOAD_TOO_LARGE,
             format!("a body may have at most {BODY_VALUES_MAX} values"),
         ));
     }
     let parsed = if text.is_empty() { Ok(json!({})) } else { serde_json::from_slice(text) };
-    parsed.map_err(|error| Refusal::bad(format!("the body is not JSON in UTF-8: {error}")))
+    parsed.map_err(|error| Rejection::bad(format!("the body is not JSON in UTF-8: {error}")))
 }

@@ -17,7 +17,7 @@
 //! | `binding`, `message`, `fields` | sockets; responses and request bodies; the fields of a JSON body |
 //! | `new_record`, `serializer` | a record in a JSON body, and its encoding by a schema |
 //! | `fault_names` | the APIs and errors of faults, for the controls and the UI |
-//! | `damage` | replicas that have lost offsets, for probes, metrics and the UI |
+//! | `corruption` | replicas that have lost offsets, for probes, metrics and the UI |
 //!
 //! Invariant: every request passes the guard before it reaches a route.
 
@@ -26,7 +26,7 @@ pub mod admin;
 pub mod agent;
 mod binding;
 mod controls;
-mod damage;
+mod corruption;
 mod diagnoses;
 mod fault_names;
 mod fields;
@@ -49,5 +49,5 @@ use login::User;
 
 pub use binding::{BindError, Bound, bind};
 pub use controls::{FIRST_SETTINGS_FILE, note_first_settings};
-pub use message::{Answer, Refusal, Response, for_browser, json, read_body, read_json, text, with_slot};
+pub use message::{HttpResult, Rejection, Response, for_browser, json, read_body, read_json, text, with_slot};
 pub use origins::{InvalidOrigin, ORIGINS_VARIABLE};

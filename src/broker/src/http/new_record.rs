@@ -5,7 +5,7 @@
 
 use super::fields::{invalid, unknown};
 use super::serializer::{Schema, Times};
-use super::{Answer, Fields, Refusal, serializer};
+use super::{Fields, HttpResult, Rejection, serializer};
 use crate::limits::waits::timeout_ms;
 use crate::node::Node;
 use base64::Engine;
@@ -37,19 +37,19 @@ pub struct NewRecord {
 impl NewRecord {
     /// Builds the record that `fields` describe. Precondition: the user is authorized to learn whether the topic
     /// exists.
-    pub async fn of(node: &Arc<Node>, fields: &Fields) -> Answer<NewRecord> {
+    pub async fn of(node: &Arc<Node>, fields: &Fields) -> HttpResult<NewRecord> {
         NewRecord::of_producer(node, fields, None).await
     }
 
     /// With a `producer_id`, the record is the first of that idempotent producer, so its request can be repeated.
-    pub async fn of_producer(node: &Arc<Node>, fields: &Fields, producer_id: Option<i64>) -> Answer<NewRecord> {
+    pub async fn of_producer(node: &Arc<Node>, fields: &Fields, producer_id: Option<i64>) -> HttpResult<NewRecord> {
         let name = fields.required_name("topic")?;
         let mut headers = headers(fields)?;
         if is_internal_topic(name) {
-            return Err(Refusal::bad(format!("{name} is an internal topic, and only its coordinator writes to it")));
+            return Err(Rejection::bad(format!("{name} is an internal topic, and only its coordinator writes to it")));
         }
         let topic = node.metadata.image().topic(name).cloned();
-        let topic = topic.ok_or_else(|| Refusal::missing(format!("there is no topic {name:?}")))?;
+        let topic = topic.ok_or_else(|| Rejection::missing(format!("there is no topic {name:?}")))?;
         let key = serialize(node, name, "key", fields, &mut headers).await?;
         let value = serialize(node, name, "value", fields, &mut headers).await?;
         let count = topic.partition_count().max(1);
@@ -63,7 +63,7 @@ impl NewRecord {
                 led.get(choice).copied().unwrap_or(0)
             }
         };
-        let absent = || Refusal::missing(format!("{name} has no partition {partition}; it has 0 to {}", count - 1));
+        let absent = || Rejection::missing(format!("{name} has no partition {partition}; it has 0 to {}", count - 1));
         let leader = topic.partition(partition).ok_or_else(absent)?.leader;
         let headers = &Vec::from_iter(headers.iter().map(|(name, value)| (*name, value.as_deref())));
         let timestamp = node.data_time().wall_ms;
@@ -82,19 +82,19 @@ impl NewRecord {
 
 /// Returns the offset of the record.
 pub fn offset_in(response: &ProduceResponse) -> Result<i64, ApiError> {
-    let answer = response.responses.iter().flat_map(|topic| &topic.partition_responses).next();
-    let answer = answer.ok_or(ApiError::bare(KafkaError::UnknownServerError))?;
-    let record_error = answer.record_errors.iter().find_map(|it| it.batch_index_error_message.as_ref());
-    let message = record_error.or(answer.error_message.as_ref()).map(ToString::to_string);
-    match KafkaError::from_code(answer.error_code).unwrap_or(KafkaError::UnknownServerError) {
-        KafkaError::None => Ok(answer.base_offset),
+    let reply = response.responses.iter().flat_map(|topic| &topic.partition_responses).next();
+    let reply = reply.ok_or(ApiError::bare(KafkaError::UnknownServerError))?;
+    let record_error = reply.record_errors.iter().find_map(|it| it.batch_index_error_message.as_ref());
+    let message = record_error.or(reply.error_message.as_ref()).map(ToString::to_string);
+    match KafkaError::from_code(reply.error_code).unwrap_or(KafkaError::UnknownServerError) {
+        KafkaError::None => Ok(reply.base_offset),
         error => Err(ApiError { error, message }),
     }
 }
 
 type Headers<'a> = Vec<(&'a str, Option<Vec<u8>>)>;
 
-pub fn headers(fields: &Fields) -> Answer<Headers<'_>> {
+pub fn headers(fields: &Fields) -> HttpResult<Headers<'_>> {
     let allowed = "[[name, value], …], where a value is a string, null or {\"base64\": string}";
     Ok(fields.read("headers", parse_headers, allowed)?.unwrap_or_default())
 }
@@ -106,7 +106,7 @@ pub async fn serialize(
     field: &str,
     fields: &Fields,
     headers: &mut Headers<'_>,
-) -> Answer<Option<Vec<u8>>> {
+) -> HttpResult<Option<Vec<u8>>> {
     let Some(given) = fields.text(field)? else { return Ok(None) };
     let choice = fields.get(&format!("{field}_schema"));
     let format = fields.name(&format!("{field}_format"))?.or(choice.map(|_| "schema"));
@@ -125,7 +125,7 @@ pub async fn serialize(
     let schema = match serializer::find(node, topic, field, &choice).await? {
         Some(schema) => schema,
         None if format != Some("schema") => return as_text(),
-        None => return Err(Refusal::missing(format!("there is no subject {topic}-{field}"))),
+        None => return Err(Rejection::missing(format!("there is no subject {topic}-{field}"))),
     };
     let message = choice.name("message")?;
     let is_string = format == Some("string");
@@ -136,26 +136,30 @@ pub async fn serialize(
     } else {
         schema.encode(message, given, times).await
     };
-    if is_string && !is_json() && encoded.as_ref().is_err_and(|refusal| !refusal.status.is_server_error()) {
+    if is_string && !is_json() && encoded.as_ref().is_err_and(|rejection| !rejection.status.is_server_error()) {
         return as_text();
     }
     // A deserializer would prefer a schema id in a header, and would then read the id in the payload as data.
     let id_header = format!("__{field}_schema_id");
     headers.retain(|(name, _)| *name != id_header);
-    encoded.map_err(|refusal| {
-        if refusal.status.is_server_error() {
-            return refusal;
+    encoded.map_err(|rejection| {
+        if rejection.status.is_server_error() {
+            return rejection;
         }
         let hint =
             if format.is_none() { format!("; \"{field}_format\": \"text\" writes it as it is") } else { String::new() };
-        Refusal::new(refusal.status, format!("the {field} does not match schema {}: {}{hint}", schema.id, refusal.text))
+        Rejection::new(
+            rejection.status,
+            format!("the {field} does not match schema {}: {}{hint}", schema.id, rejection.text),
+        )
     })
 }
 
 /// Encodes a string as itself or as the JSON that it contains, whichever the schema accepts. An object or array is
 /// tried as JSON first, because a JSON Schema without a `type` accepts any string. The error is that of the JSON.
-async fn encode_string(schema: &Schema, message: Option<&str>, given: &str) -> Answer<Option<Vec<u8>>> {
-    let is_mismatch = |result: &Answer<_>| result.as_ref().is_err_and(|refusal| !refusal.status.is_server_error());
+async fn encode_string(schema: &Schema, message: Option<&str>, given: &str) -> HttpResult<Option<Vec<u8>>> {
+    let is_mismatch =
+        |result: &HttpResult<_>| result.as_ref().is_err_and(|rejection| !rejection.status.is_server_error());
     let as_json = schema.encode(message, given, Times::Exact).await;
     if !is_mismatch(&as_json) && given.trim_start().starts_with(['{', '[']) {
         return as_json;

@@ -5,7 +5,7 @@
 //! Invariant: the number, memory and duration of connections are bounded. No request reaches the node.
 
 use super::binding::{Acceptor, single_request};
-use super::guard::{Hosts, Refused};
+use super::guard::{Hosts, RejectedRequest};
 use super::{Bound, Response, read_body, text};
 use crate::node::{Node, redpanda};
 use hyper::body::Incoming;
@@ -42,10 +42,10 @@ async fn serve(stream: TcpStream, local: SocketAddr, hosts: Arc<Hosts>) -> io::R
     single_request().serve_connection(TokioIo::new(stream), service).await.map_err(io::Error::other)
 }
 
-async fn respond(request: Result<Request<Incoming>, Refused>) -> Response {
+async fn respond(request: Result<Request<Incoming>, RejectedRequest>) -> Response {
     let mut body = match request {
         Ok(request) => request.into_body(),
-        Err(refused) => return refused.refusal.response(),
+        Err(rejected) => return rejected.rejection.response(),
     };
     // Closing a socket with unread data resets the connection, and the client could lose the explanation.
     let _ = read_body(&mut body, BODY_BYTES_MAX).await;

@@ -1,6 +1,6 @@
 //! The probes `/health`, `/ready` and `/in-sync`. They read only memory, so a hung disk cannot delay a response.
 
-use super::damage::damaged_replicas;
+use super::corruption::corrupt_replicas;
 use super::reader::Reader;
 use crate::node::Node;
 use hyper::StatusCode;
@@ -14,7 +14,7 @@ const REDPANDA_READY: &str = "/v1/status/ready";
 pub const PATHS: [&str; 4] = ["/health", "/ready", "/in-sync", REDPANDA_READY];
 
 /// Returns the status and the text for one of [`PATHS`].
-pub fn answer(node: &Node, path: &str, reader: &Reader) -> (StatusCode, String) {
+pub fn respond(node: &Node, path: &str, reader: &Reader) -> (StatusCode, String) {
     let (why_not, yes) = match path {
         "/ready" => (why_not_ready(node), "ready"),
         REDPANDA_READY => (why_not_ready(node), r#"{"status":"ready"}"#),
@@ -70,7 +70,7 @@ fn why_not_in_sync(node: &Node, reader: &Reader) -> Option<String> {
 /// Checks for pending repairs, because a corrupt replica leaves the ISR only after a short delay. Offsets that the
 /// leader is missing too are ignored.
 fn why_not_repaired(node: &Node, reader: &Reader) -> Option<String> {
-    let mut waiting = damaged_replicas(node).into_iter().filter(|replica| replica.peer.is_some());
+    let mut waiting = corrupt_replicas(node).into_iter().filter(|replica| replica.peer.is_some());
     let first = waiting.next()?;
     Some(format!(
         "replicas that wait for repair: {}{}",

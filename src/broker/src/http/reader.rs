@@ -3,7 +3,7 @@
 //! Invariant: on a secured node, a name appears only if the request's user may describe it. A denial is not logged,
 //! because the caller did not ask for that name.
 
-use super::Answer;
+use super::HttpResult;
 use super::login::{Endpoint, Logins, User, admits_anonymous};
 use crate::node::Node;
 use hyper::HeaderMap;
@@ -35,7 +35,12 @@ impl Reader {
     }
 
     /// Authenticates a scrape. Fails only for wrong credentials.
-    pub async fn of_scrape(node: &Arc<Node>, logins: &Logins, headers: &HeaderMap, peer: SocketAddr) -> Answer<Reader> {
+    pub async fn of_scrape(
+        node: &Arc<Node>,
+        logins: &Logins,
+        headers: &HeaderMap,
+        peer: SocketAddr,
+    ) -> HttpResult<Reader> {
         // A dedicated controller exports no names and cannot check a client's password, but gets the same scrapes.
         if !node.config.roles.broker || node.security.scrapers.admits_all() {
             return Ok(Reader::Unrestricted);
@@ -49,7 +54,7 @@ impl Reader {
         }
         // SCRAM users are unknown until the metadata is loaded, and the alerts about a stuck startup need the scrape.
         let is_starting = !node.serves.load(Ordering::Acquire);
-        match logins.user(node, headers, peer, Endpoint::Page).await {
+        match logins.user(node, headers, peer, Endpoint::WebUi).await {
             Err(_) if is_starting => Ok(anonymous),
             user => user.map(Reader::User),
         }

@@ -1,6 +1,6 @@
 //! Finds the schema for a key or value, and uses it to encode JSON in Confluent's wire format.
 
-use super::{Answer, Fields, Refusal};
+use super::{Fields, HttpResult, Rejection};
 use crate::node::Node;
 use crate::server::schema_registry::calls;
 use ottla_base::work_memory::{self, Reservation};
@@ -29,12 +29,12 @@ pub struct Schema {
     /// The subject and its version, unless the schema was chosen by its id.
     pub version: Option<(String, i64)>,
     /// The registry's response, including the referenced schemas.
-    pub answer: Arc<Value>,
+    pub response: Arc<Value>,
 }
 
 /// Looks up the schema for `field`, which is `key` or `value`. Returns `None` if `choice` names no schema and the topic
 /// has no subject for the field.
-pub async fn find(node: &Arc<Node>, topic: &str, field: &str, choice: &Fields) -> Answer<Option<Schema>> {
+pub async fn find(node: &Arc<Node>, topic: &str, field: &str, choice: &Fields) -> HttpResult<Option<Schema>> {
     let own = format!("{topic}-{field}");
     let named = choice.name("subject")?;
     let (id, subject, version) = match choice.index("id")? {
@@ -43,7 +43,7 @@ pub async fn find(node: &Arc<Node>, topic: &str, field: &str, choice: &Fields) -
         None => {
             let subject = named.unwrap_or(&own);
             let latest = match get(node, format!("/subjects/{}/versions/latest", escaped(subject))).await {
-                Err(refusal) if named.is_none() && refusal.status == 404 => return Ok(None),
+                Err(rejection) if named.is_none() && rejection.status == 404 => return Ok(None),
                 other => other?,
             };
             let subject = latest["subject"].as_str().unwrap_or(subject).to_owned();
@@ -51,19 +51,19 @@ pub async fn find(node: &Arc<Node>, topic: &str, field: &str, choice: &Fields) -
             (id, subject, latest["version"].as_i64())
         }
     };
-    let answer = get(node, format!("/schemas/ids/{id}?withReferenced=true&subject={}", escaped(&subject))).await?;
-    Ok(Some(Schema { id, version: version.map(|version| (subject, version)), answer: Arc::new(answer) }))
+    let response = get(node, format!("/schemas/ids/{id}?withReferenced=true&subject={}", escaped(&subject))).await?;
+    Ok(Some(Schema { id, version: version.map(|version| (subject, version)), response: Arc::new(response) }))
 }
 
 pub fn escaped(name: &str) -> String {
     utf8_percent_encode(name, NON_ALPHANUMERIC).to_string()
 }
 
-async fn get(node: &Arc<Node>, target: String) -> Answer {
+async fn get(node: &Arc<Node>, target: String) -> HttpResult {
     if !node.schemas.is_in_use() {
-        return Err(Refusal::missing("there is no schema registry"));
+        return Err(Rejection::missing("there is no schema registry"));
     }
-    let reply = calls::answer(node, &Call::get(target), None).await;
+    let reply = calls::respond(node, &Call::get(target), None).await;
     super::schema_registry::checked(&reply)
 }
 
@@ -73,18 +73,18 @@ impl Schema {
     pub async fn with<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Parsed) -> Result<T, Invalid> + Send + 'static,
-    ) -> Answer<T> {
-        let answer = Arc::clone(&self.answer);
-        let working = move || work_memory::for_request(|| work(&Parsed::of_answer(&answer)?));
-        match tokio::task::spawn_blocking(working).await.map_err(|_| Refusal::stopping())? {
-            Ok(result) => result.map_err(|invalid| Refusal::bad(invalid.0)),
-            Err(denied) => Err(Refusal::unavailable(format!("schema {} cannot be applied: {denied}", self.id))),
+    ) -> HttpResult<T> {
+        let response = Arc::clone(&self.response);
+        let working = move || work_memory::for_request(|| work(&Parsed::of_response(&response)?));
+        match tokio::task::spawn_blocking(working).await.map_err(|_| Rejection::stopping())? {
+            Ok(result) => result.map_err(|invalid| Rejection::bad(invalid.0)),
+            Err(denied) => Err(Rejection::unavailable(format!("schema {} cannot be applied: {denied}", self.id))),
         }
     }
 
     /// Encodes `json` in the wire format, or returns `None` for an Avro null. `message` selects the Protobuf message
     /// type, and defaults to the first.
-    pub async fn encode(&self, message: Option<&str>, json: &str, times: Times) -> Answer<Option<Vec<u8>>> {
+    pub async fn encode(&self, message: Option<&str>, json: &str, times: Times) -> HttpResult<Option<Vec<u8>>> {
         let (message, json) = (message.map(str::to_owned), json.to_owned());
         let id = self.id.to_be_bytes();
         let encode = move |parsed: &Parsed| {

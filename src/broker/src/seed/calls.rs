@@ -19,8 +19,8 @@ pub struct Registered {
 impl Registered {
     /// Reads the reply to a registration or a look-up.
     pub fn of(schema: &Schema, reply: &Reply) -> Option<Registered> {
-        let answer = reply.json();
-        let number = |field: &str| i32::try_from(answer[field].as_i64()?).ok();
+        let response = reply.json();
+        let number = |field: &str| i32::try_from(response[field].as_i64()?).ok();
         Some(Registered { subject: schema.subject.clone(), id: number("id")?, version: number("version")? })
     }
 

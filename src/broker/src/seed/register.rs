@@ -4,7 +4,7 @@ use super::calls::{self, Purpose, Registered};
 use super::failure::Failure;
 use crate::node::Node;
 use crate::node::declared::Schema;
-use crate::server::schema_registry::calls::answer_at_once;
+use crate::server::schema_registry::calls::respond_at_once;
 use ottla_registry::call::{Call, Reply};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -99,7 +99,7 @@ async fn rehearse(
 }
 
 pub async fn ask(node: &Arc<Node>, schema: &Schema, call: &Call) -> Result<Reply, Failure> {
-    let reply = answer_at_once(node, call).await;
+    let reply = respond_at_once(node, call).await;
     if reply.status >= 500 {
         Err(Failure::Unavailable(calls::rejection(schema, &reply, None).to_string()))
     } else {

@@ -148,8 +148,8 @@ impl Schemas {
             let hint = hint(&subject, self.declared.iter().map(|it| &*it.subject));
             return Err(needing.place.error(SchemaError::UnknownSubject { subject, hint }));
         };
-        let answer = self.registry.rehearse(&registered.read()).json();
-        let parsed = Parsed::of_answer(&answer)
+        let response = self.registry.rehearse(&registered.read()).json();
+        let parsed = Parsed::of_response(&response)
             .map_err(|why| LoadError::at(&self.declared[index].place, SchemaError::Unparsable(why)))?;
         let message = match (message, &parsed) {
             (None, _) => None,

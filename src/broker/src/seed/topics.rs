@@ -91,7 +91,7 @@ pub fn from_seed(fields: Fields<'_>, rules: TopicRules) -> Result<Topic, LoadErr
         if lifts_missing_limit(rules, &entry.key, &text) {
             continue;
         }
-        check_key(rules, &entry.key, &text).map_err(|why| entry.place.error(why))?;
+        check_setting(rules, &entry.key, &text).map_err(|why| entry.place.error(why))?;
         config.insert(entry.key.to_string(), text);
     }
     Ok(Topic {
@@ -143,7 +143,11 @@ pub fn check(declared: &Topic, config: &BrokerConfig) -> Result<TopicSettings, L
     let at_place = |cause: TopicError| LoadError::at(&declared.place, cause);
     check_name(&declared.name).map_err(at_place)?;
     let defaults = &config.topic_defaults;
-    declared.config.iter().try_for_each(|(key, value)| check_key(defaults.rules(), key, value)).map_err(at_place)?;
+    declared
+        .config
+        .iter()
+        .try_for_each(|(key, value)| check_setting(defaults.rules(), key, value))
+        .map_err(at_place)?;
     let is_tiered = config.values.of(keys::REMOTE_LOG_STORAGE_SYSTEM_ENABLE);
     topic::validate(&TopicOverrides::new(), &declared.config, defaults, is_tiered)
         .and_then(|()| TopicSettings::resolve(&declared.config, defaults))
@@ -158,7 +162,7 @@ fn check_name(name: &str) -> Result<(), TopicError> {
     Ok(())
 }
 
-fn check_key(rules: TopicRules, key: &str, value: &str) -> Result<(), TopicError> {
+fn check_setting(rules: TopicRules, key: &str, value: &str) -> Result<(), TopicError> {
     if rules.find(key).is_none() || key == table::SEEDING.name {
         let hint = hint(key, rules.all().iter().map(|def| def.name));
         return Err(TopicError::UnknownSetting { key: key.to_owned(), hint });

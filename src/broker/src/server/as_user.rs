@@ -67,7 +67,7 @@ async fn ask_here(node: &Arc<Node>, sender: Sender, Body { api_key, version, byt
 async fn ask_there(node: &Node, broker: i32, sender: &Sender, body: &Body) -> Result<Bytes, ApiError> {
     let malformed = || ApiError::bare(KafkaError::UnknownServerError);
     let call = delegated::encode(sender, body).ok_or_else(malformed)?;
-    let mut answer = node.admin_brokers.call(broker, PEER, &call, RESPONSE_BYTES_MAX).await.map_err(|error| {
+    let mut reply = node.admin_brokers.call(broker, PEER, &call, RESPONSE_BYTES_MAX).await.map_err(|error| {
         let why = match error {
             KafkaError::BrokerNotAvailable if broker < 0 => "There is no leader now.".to_owned(),
             KafkaError::BrokerNotAvailable => format!("Broker {broker} cannot be reached."),
@@ -75,7 +75,7 @@ async fn ask_there(node: &Node, broker: i32, sender: &Sender, body: &Body) -> Re
         };
         ApiError::new(error, why)
     })?;
-    let response = EnvelopeResponse::decode(&mut answer, 0).map_err(|_| malformed())?;
+    let response = EnvelopeResponse::decode(&mut reply, 0).map_err(|_| malformed())?;
     match KafkaError::from_code(response.error_code).ok_or_else(malformed)? {
         KafkaError::None => {
             envelope::unwrap(body, &response.response_data.unwrap_or_default()).map_err(|_| malformed())

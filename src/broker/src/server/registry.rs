@@ -8,7 +8,7 @@
 //! `#[frequent]` (`handlers/support/macros.rs`).
 
 pub use super::context::{API_VERSIONS_KEY, AWAITED_KEYS, Api, ENVELOPE_KEY, FETCH_KEY, PRODUCE_KEY, WAITING_KEYS};
-pub use super::dispatch::{Found, lacks, refused};
+pub use super::dispatch::{Found, missing_permission, rejected};
 pub use super::reply::{HandlerFuture, Reply};
 pub use super::routing::{api_versions_fallback, find};
 use super::{dispatch, handlers};

@@ -1,6 +1,6 @@
 //! One node of a development cluster: its process, and the files that show its state.
 
-use ottla_base::config::layers::{DEVELOPMENT_VARIABLE, environment_key};
+use ottla_base::config::layers::{DEVELOPMENT_VARIABLE, environment_setting};
 use ottla_base::config::memory::NODES_VARIABLE;
 use ottla_base::storage::lock::{DirLock, LockError};
 use ottla_broker::http::FIRST_SETTINGS_FILE;
@@ -256,7 +256,7 @@ fn is_chosen(variable: &str) -> bool {
     ["CLUSTER_ID", crate::environment::READY_FILE_VARIABLE, crate::environment::STOP_WITH_STDIN_VARIABLE]
         .contains(&variable)
         || of_http.contains(&variable)
-        || environment_key(variable).is_some_and(|key| KEYS.contains(&&*key))
+        || environment_setting(variable).is_some_and(|key| KEYS.contains(&&*key))
 }
 
 /// Extracts from the last log line why a node has exited or is waiting.

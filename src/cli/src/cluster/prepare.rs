@@ -81,10 +81,10 @@ pub fn prepare(
         let path = dir.join("server.properties");
         std::fs::write(&path, properties(id, *port, *controller, controllers, &dir))?;
         let options = Options { properties: Some(path), ..shared_options(arguments, &[]) };
-        if let Err(refused) = format_quietly(&["-t", &cluster_id, "-I", &voters.join(",")], &options) {
+        if let Err(rejected) = format_quietly(&["-t", &cluster_id, "-I", &voters.join(",")], &options) {
             // The next run would take the nodes that are already formatted for a complete, smaller cluster.
             (1..=id).map(dir_of).try_for_each(std::fs::remove_dir_all)?;
-            return Err(io::Error::other(refused.to_string()));
+            return Err(io::Error::other(rejected.to_string()));
         }
     }
     Ok(nodes().collect())

@@ -101,11 +101,15 @@ pub enum Change {
 impl Client {
     /// Returns one result for each resource, in the same order.
     pub async fn describe_configs(&self, resources: &[Resource]) -> Vec<Result<Vec<Entry>>> {
-        self.describe_config_keys(resources, None).await
+        self.describe_config_properties(resources, None).await
     }
 
     /// Describes the configuration of each resource: only `keys`, or all keys if that is `None`.
-    pub async fn describe_config_keys(&self, resources: &[Resource], keys: Option<&[&str]>) -> Vec<Result<Vec<Entry>>> {
+    pub async fn describe_config_properties(
+        &self,
+        resources: &[Resource],
+        keys: Option<&[&str]>,
+    ) -> Vec<Result<Vec<Entry>>> {
         let mut results = Vec::new();
         for together in resources.chunk_by(|a, b| a.owner() == b.owner()) {
             match self.describe_configs_at(together[0].owner(), together, keys).await {

@@ -34,7 +34,7 @@ pub type Address = (String, u16);
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// `controller.quorum.request.timeout.ms`: the time for a response, on top of the fetch's own wait.
-    pub answer_ms: u64,
+    pub response_ms: u64,
     /// The time within which a deposed leader notices its replacement: a generous two election timeouts.
     pub deposed_ms: u64,
 }
@@ -73,7 +73,7 @@ pub struct FetchedMetadata {
 /// The next action for the caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Fetch from a controller. Report the result to [`Following::answered`], or call [`Following::failed`] after
+    /// Fetch from a controller. Report the result to [`Following::on_response`], or call [`Following::failed`] after
     /// `within_ms`.
     Ask { address: Address, question: ObserverFetch, within_ms: u64 },
     /// Fetch a snapshot from the leader, then call [`Following::took_snapshot`] or [`Following::failed`].
@@ -170,7 +170,7 @@ impl Following {
             return Step::Wait { ms: pause_ms.max(1) };
         };
         let leader_epoch = self.leader.epoch;
-        let within_ms = self.limits.answer_ms;
+        let within_ms = self.limits.response_ms;
         if let Some(id) = self.snapshot {
             return Step::ReadSnapshot { address, id, leader_epoch, within_ms };
         }
@@ -188,7 +188,7 @@ impl Following {
     }
 
     /// Handles a fetch response. An error is fatal to the broker.
-    pub fn answered(&mut self, response: FetchedMetadata, now: Now) -> Result<(), ObserverError> {
+    pub fn on_response(&mut self, response: FetchedMetadata, now: Now) -> Result<(), ObserverError> {
         let (id, epoch) = response.leader;
         // Only the leader serves the log, so a successful response shows that the fetch went to the leader's address.
         let is_from_leader = response.content.is_ok() || id == self.leader.id;
@@ -215,7 +215,7 @@ impl Following {
             Err(_) if is_new_leader => self.observer.doubt(),
             // An Apache Kafka leader that has resigned reports itself as leader until it learns of a new one, which may
             // never happen.
-            Err(_) if now.mono_ms.saturating_sub(rejected_since_ms) > self.limits.answer_ms => self.failed(now),
+            Err(_) if now.mono_ms.saturating_sub(rejected_since_ms) > self.limits.response_ms => self.failed(now),
             // The leader may be newly elected, with nothing committed in its epoch yet.
             Err(_) => {
                 self.pause_until_ms = now.mono_ms + RETRY_MS;
@@ -232,7 +232,7 @@ impl Following {
         let (offset, _) = self.observer.position();
         match self.corrupt_at.filter(|(at, _)| *at == offset) {
             Some((_, since_ms)) if now.mono_ms.saturating_sub(since_ms) > self.limits.deposed_ms => {
-                return Err(ObserverError::Damaged { controller: id, offset });
+                return Err(ObserverError::Corrupt { controller: id, offset });
             }
             Some(_) => {}
             None => {

@@ -58,7 +58,7 @@ pub fn begin(storage: &dyn Storage, dir: &Path, snapshot: &PeerSnapshot) -> io::
 
 /// Returns the marker that starts the entry log after the leader's snapshot. `own` supplies this voter's identity and
 /// vote.
-pub fn marker_behind(snapshot: &PeerSnapshot, id: SnapshotId, own: Marker) -> Marker {
+pub fn marker_after(snapshot: &PeerSnapshot, id: SnapshotId, own: Marker) -> Marker {
     let index = snapshot.index;
     let term = snapshot.term;
     let vote = Vote { commit: index, ..own.vote };
@@ -112,7 +112,7 @@ pub fn resume(
     let term = data.try_get_u64().unwrap_or(0);
     let received = snapshot::unpack(&data)?;
     let own = Marker { vote: found.vote, joining: found.joining, ..found.marker };
-    let marker = marker_behind(&PeerSnapshot { index, term, data }, received.id, own);
+    let marker = marker_after(&PeerSnapshot { index, term, data }, received.id, own);
     finish(&**storage, dir, (log, &mut entry_log), &received, &marker, now)
 }
 

@@ -60,7 +60,7 @@ pub enum ObserverError {
     Io(#[from] io::Error),
     /// The leader's copy of the log is corrupt.
     #[error("controller {controller} keeps sending corrupt metadata for offset {offset}: check its disk")]
-    Damaged { controller: i32, offset: i64 },
+    Corrupt { controller: i32, offset: i64 },
     /// The quorum has lost what it had committed (`KafkaRaftClient.handleFetchResponse`).
     #[error(
         "the leader requested truncation to offset {end}, which is below the current high watermark {high_watermark}: the controllers have \

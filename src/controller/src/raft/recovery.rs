@@ -67,7 +67,7 @@ pub enum RecoveryError {
         "the metadata log is corrupt: up to offset {0} it does not have what was committed to it. Restore a backup \
          of its directory. Anything that startup has truncated from the log is kept beside it"
     )]
-    Damaged(i64),
+    Corrupt(i64),
     /// A sole voter's raft file is corrupt, and its metadata log has lost its unsynced end.
     #[error(
         "the *.raft file is corrupt, and has changes that are missing in the metadata log, which ends at offset {0}. Restore a \
@@ -508,7 +508,7 @@ fn applied_index_of_sole_voter(
             );
             Ok(None)
         }
-        None if !is_written_since => Err(RecoveryError::Damaged(end.end_offset)),
+        None if !is_written_since => Err(RecoveryError::Corrupt(end.end_offset)),
         applied => Ok(applied),
     }
 }

@@ -117,7 +117,7 @@ impl Store {
 
     /// Returns the marker for a compaction. Entries up to `applied` may be dropped, but the newest `keep` bytes are
     /// retained for voters that lag slightly.
-    pub fn marker_to_cut_at(&self, applied: u64, keep: u64) -> Option<Marker> {
+    pub fn marker_to_truncate_at(&self, applied: u64, keep: u64) -> Option<Marker> {
         let mut kept = 0;
         let newest = self.entries.iter().rev().take_while(|stored| {
             let fits = kept <= keep;

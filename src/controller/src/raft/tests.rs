@@ -608,7 +608,7 @@ impl Quorum {
     fn step(&mut self) -> Vec<(i32, crate::core::Completed)> {
         self.at += 10;
         let time = now(self.at);
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for message in std::mem::take(&mut self.queue) {
             let receiver = usize::try_from(message.to - 1).ok().and_then(|at| self.cores.get_mut(at));
             if let Some(Some(core)) = receiver {
@@ -628,9 +628,9 @@ impl Quorum {
             }
             let outputs = driven.unwrap();
             self.queue.extend(outputs.messages);
-            answers.extend(outputs.completed.into_iter().map(|c| (index as i32 + 1, c)));
+            responses.extend(outputs.completed.into_iter().map(|c| (index as i32 + 1, c)));
         }
-        answers
+        responses
     }
 
     fn leader(&self) -> Option<usize> {
@@ -731,21 +731,21 @@ fn three_voters_agree_and_survive_the_loss_of_their_leader() {
 fn leader_tracks_which_voters_respond() {
     let mut quorum = Quorum::dynamic();
     let leader = quorum.elect();
-    let answering = |quorum: &mut Quorum| -> Vec<usize> {
+    let responding = |quorum: &mut Quorum| -> Vec<usize> {
         let time = now(quorum.at);
         let node = quorum.cores[leader].as_mut().unwrap().node();
         let voters = node.voters().clone();
-        voters.iter().filter(|voter| node.answers(voter, time)).map(|voter| voter.id as usize - 1).collect()
+        voters.iter().filter(|voter| node.is_responsive(voter, time)).map(|voter| voter.id as usize - 1).collect()
     };
     (0..20).for_each(|_| drop(quorum.step()));
-    assert_eq!(answering(&mut quorum), [0, 1, 2]);
+    assert_eq!(responding(&mut quorum), [0, 1, 2]);
     let gone = (leader + 1) % 3;
     quorum.cores[gone] = None;
     (0..250).for_each(|_| drop(quorum.step()));
     assert_eq!(quorum.leader(), Some(leader));
     let mut left = vec![leader, (leader + 2) % 3];
     left.sort_unstable();
-    assert_eq!(answering(&mut quorum), left);
+    assert_eq!(responding(&mut quorum), left);
 }
 
 #[test]
@@ -783,12 +783,12 @@ fn proposals_of_a_leader_without_a_majority_are_rolled_back() {
     });
     let time = now(quorum.at);
     quorum.cores[first].as_mut().unwrap().request(1, &request, time).unwrap();
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for _ in 0..200 {
-        answers.extend(quorum.step());
+        responses.extend(quorum.step());
         quorum.queue.clear();
     }
-    let rejected = &answers.iter().find(|(_, c)| c.token == 1).expect("rejected when leadership is lost").1.result;
+    let rejected = &responses.iter().find(|(_, c)| c.token == 1).expect("rejected when leadership is lost").1.result;
     assert_eq!(rejected.as_ref().unwrap_err().error, ottla_base::errors::KafkaError::NotController);
     assert!(quorum.cores[first].as_ref().unwrap().image().controller(9).is_none());
     let cut_off = quorum.cores[first].take();
@@ -832,8 +832,8 @@ fn commit_survives_a_kill_and_a_power_failure(bug: Option<Bug>, seed: u64) -> bo
         assert!(quorum.step().is_empty());
     }
     quorum.start(follower as i32 + 1);
-    let answer = (0..100).find_map(|_| quorum.step().pop()).expect("two of three voters can commit").1;
-    assert_eq!(answer.result, Ok(Response::Done));
+    let response = (0..100).find_map(|_| quorum.step().pop()).expect("two of three voters can commit").1;
+    assert_eq!(response.result, Ok(Response::Done));
     quorum.cores[leader] = None;
     disk.crash(&mut Rng::from_seed(seed));
     quorum.start(follower as i32 + 1);
@@ -922,7 +922,7 @@ fn recovered_voter_change_implies_that_the_previous_one_is_committed() {
         quorum.step();
         at += 1;
         let is_response = |m: &&PeerMessage| m.from == follower as i32 + 1 && m.kind == MessageKind::AppendResponse;
-        last = quorum.queue.iter().find(is_response).map_or(last, |answer| (answer.index, answer.term));
+        last = quorum.queue.iter().find(is_response).map_or(last, |response| (response.index, response.term));
     }
     let (index, term) = last;
     let core = quorum.cores[follower].as_mut().unwrap();

@@ -1,6 +1,6 @@
 //! Parses `--add-scram` arguments, such as `SCRAM-SHA-256=[name=…,password=…]`, into records (`ScramParser`).
 
-use super::{Refused, reject};
+use super::{Rejected, reject};
 use base64::Engine;
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
@@ -22,11 +22,11 @@ const EMPTY: &str = "Empty key";
 const DEFAULT_ITERATIONS: i32 = 4_096;
 
 /// Returns one credential record for each argument.
-pub fn parse(arguments: &[String], rng: &mut Rng) -> Result<Vec<VersionedRecord>, Refused> {
+pub fn parse(arguments: &[String], rng: &mut Rng) -> Result<Vec<VersionedRecord>, Rejected> {
     arguments.iter().map(|argument| Ok(VersionedRecord::new(record(argument, rng)?, 0))).collect()
 }
 
-fn record(argument: &str, rng: &mut Rng) -> Result<MetadataRecord, Refused> {
+fn record(argument: &str, rng: &mut Rng) -> Result<MetadataRecord, Rejected> {
     let argument = argument.trim();
     let Some((name, config)) = argument.split_once('=') else {
         return reject(format!("Failed to find equals sign in SCRAM argument '{argument}'"));
@@ -110,7 +110,7 @@ fn record(argument: &str, rng: &mut Rng) -> Result<MetadataRecord, Refused> {
 
 /// Parses comma-separated `key=value` pairs. Quotes around a value are dropped. If a key is repeated, the last value
 /// wins.
-fn components(config: &str) -> Result<BTreeMap<String, String>, Refused> {
+fn components(config: &str) -> Result<BTreeMap<String, String>, Rejected> {
     let mut parts: Vec<&str> = config.split(',').collect();
     // Java's `split` drops trailing empty parts, but returns one part for an empty string.
     while parts.len() > 1 && parts.last().is_some_and(|part| part.is_empty()) {

@@ -1,6 +1,6 @@
 //! Releases and the features that belong to them (`MetadataVersion.fromVersionString`, `Feature`, `KRaftVersion`).
 
-use super::{Refused, reject};
+use super::{Rejected, reject};
 use ottla_metadata::MetadataVersion;
 use ottla_metadata::features::{FEATURES, Feature, KRAFT_VERSION, METADATA_VERSION};
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ fn latest(unstable: bool) -> MetadataVersion {
 }
 
 /// Parses a version such as `4.3`, `4.3.1` or `4.3-IV0`.
-pub fn from_version_string(text: &str, unstable: bool) -> Result<MetadataVersion, Refused> {
+pub fn from_version_string(text: &str, unstable: bool) -> Result<MetadataVersion, Rejected> {
     // Only the major and minor numbers identify a release.
     let key = match text.match_indices('.').nth(1) {
         Some((at, _)) => &text[..at],
@@ -44,7 +44,7 @@ pub fn from_version_string(text: &str, unstable: bool) -> Result<MetadataVersion
 }
 
 /// `version-mapping`: the default level of each feature in a release.
-pub fn version_mapping(release: Option<&str>) -> Result<String, Refused> {
+pub fn version_mapping(release: Option<&str>) -> Result<String, Rejected> {
     let name = release.unwrap_or(MetadataVersion::LATEST_PRODUCTION.version());
     let version = from_version_string(name, true)?;
     let mut out = format!("{METADATA_VERSION}={} ({name})\n", version.0);
@@ -56,7 +56,7 @@ pub fn version_mapping(release: Option<&str>) -> Result<String, Refused> {
 
 /// Implements `feature-dependencies`, which lists the dependencies of each given level. On an error, `out` keeps the
 /// output so far.
-pub fn feature_dependencies(arguments: &[String], out: &mut String) -> Result<(), Refused> {
+pub fn feature_dependencies(arguments: &[String], out: &mut String) -> Result<(), Rejected> {
     for argument in arguments {
         let Some((name, level)) = argument.split_once('=') else {
             return reject(format!(
@@ -93,7 +93,7 @@ pub fn feature_dependencies(arguments: &[String], out: &mut String) -> Result<()
 }
 
 /// Parses the argument of `--feature name=level`.
-pub fn name_and_level(argument: &str) -> Result<(String, i16), Refused> {
+pub fn name_and_level(argument: &str) -> Result<(String, i16), Rejected> {
     let Some((name, level)) = argument.split_once('=') else {
         return reject(format!("Can't parse feature=level string {argument}: equals sign not found."));
     };
@@ -109,7 +109,7 @@ pub fn effective_release(
     release: Option<MetadataVersion>,
     levels: &BTreeMap<String, i16>,
     unstable: bool,
-) -> Result<MetadataVersion, Refused> {
+) -> Result<MetadataVersion, Rejected> {
     let version = match (levels.get(METADATA_VERSION), release) {
         (Some(_), Some(_)) => {
             return reject(format!(
@@ -144,7 +144,7 @@ pub fn effective_levels(
     requested: &BTreeMap<String, i16>,
     release: MetadataVersion,
     dynamic_quorum: bool,
-) -> Result<BTreeMap<String, i16>, Refused> {
+) -> Result<BTreeMap<String, i16>, Rejected> {
     let by_name: BTreeMap<&str, &Feature> = FEATURES.iter().map(|feature| (feature.name, feature)).collect();
     for name in requested.keys().filter(|name| *name != METADATA_VERSION) {
         if !by_name.contains_key(name.as_str()) {
@@ -161,14 +161,14 @@ pub fn effective_levels(
     }
     for (name, feature) in by_name {
         let level = levels.get(name).copied().unwrap_or(0);
-        feature.validate(level, |other| levels.get(other).copied()).map_err(Refused)?;
+        feature.validate(level, |other| levels.get(other).copied()).map_err(Rejected)?;
     }
     Ok(levels)
 }
 
 /// Returns `kraft.version`, which defaults to 1 in a dynamic quorum and 0 in a static one. A conflicting level is
 /// rejected.
-fn kraft_level(requested: Option<i16>, dynamic: bool) -> Result<i16, Refused> {
+fn kraft_level(requested: Option<i16>, dynamic: bool) -> Result<i16, Rejected> {
     match requested {
         None => Ok(i16::from(dynamic)),
         Some(0) if dynamic => reject(

@@ -2,7 +2,7 @@
 //! bootstrap records and, in a dynamic quorum, the initial voters.
 
 use super::voters::DynamicVoters;
-use super::{Refused, credentials, features, reject};
+use super::{Rejected, credentials, features, reject};
 use crate::activation::level_records;
 use crate::raft::format::write_bootstrap;
 use crate::raft::voters::VoterSet;
@@ -51,7 +51,7 @@ impl Formatter {
         rng: &mut Rng,
         out: &mut String,
         log: &mut String,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), Rejected> {
         if self.node_id < 0 {
             return reject("You must specify a valid non-negative node ID.");
         }
@@ -72,7 +72,7 @@ impl Formatter {
                 let _ = writeln!(log, "Error while reading meta.properties file {}: {reason}", file.display());
             }
         }
-        ensemble.verify_formatted(Some(&self.cluster_id), self.node_id).map_err(|error| Refused(error.to_string()))?;
+        ensemble.verify_formatted(Some(&self.cluster_id), self.node_id).map_err(|error| Rejected(error.to_string()))?;
         if let Some((dir, _)) = ensemble.formatted().next().filter(|_| !self.ignore_formatted) {
             return reject(format!(
                 "Log directory {} is already formatted. Use --ignore-formatted to ignore this directory and format the \
@@ -118,7 +118,7 @@ impl Formatter {
         rng: &mut Rng,
         out: &mut String,
         ensemble: &mut MetaPropertiesEnsemble,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), Rejected> {
         let own = self.initial_controllers.as_ref().and_then(|voters| voters.0.get(&self.node_id));
         let voters = self.initial_controllers.as_ref().filter(|_| dir == self.metadata_log_dir);
         let (kind, id) = match (dir == self.metadata_log_dir, &voters, own) {
@@ -133,7 +133,7 @@ impl Formatter {
         let voters = voters.map(|voters| voters.to_voter_set(&self.controller_listener)).or(none_yet);
         let properties = MetaProperties::new(&self.cluster_id, self.node_id, id);
         let failed = |error: &dyn std::fmt::Display| {
-            Refused(format!("Error while writing meta.properties file {}: {error}", dir.display()))
+            Rejected(format!("Error while writing meta.properties file {}: {error}", dir.display()))
         };
         storage.create_dir_all(dir).map_err(|error| failed(&error))?;
         // Earlier releases wrote the bootstrap records into every directory of every node.

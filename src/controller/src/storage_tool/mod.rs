@@ -17,8 +17,8 @@ use thiserror::Error;
 /// The reason why a command was rejected, as Kafka's error message.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{0}")]
-pub struct Refused(pub String);
+pub struct Rejected(pub String);
 
-pub(crate) fn reject<T>(text: impl Into<String>) -> Result<T, Refused> {
-    Err(Refused(text.into()))
+pub(crate) fn reject<T>(text: impl Into<String>) -> Result<T, Rejected> {
+    Err(Rejected(text.into()))
 }

@@ -1,7 +1,7 @@
 //! Parses `--initial-controllers`, a comma-separated list of `id@host:port:directory` (`DynamicVoters`,
 //! `DynamicVoter`).
 
-use super::{Refused, reject};
+use super::{Rejected, reject};
 use crate::raft::voters::{Voter, VoterSet};
 use ottla_base::ids::{Uuid, uuid_from_text};
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ pub struct DynamicVoter {
 pub struct DynamicVoters(pub BTreeMap<i32, DynamicVoter>);
 
 impl DynamicVoters {
-    pub fn parse(text: &str) -> Result<DynamicVoters, Refused> {
+    pub fn parse(text: &str) -> Result<DynamicVoters, Rejected> {
         let parts = text.trim().split(',').filter(|part| !part.is_empty());
         let parsed: Vec<DynamicVoter> = parts.map(DynamicVoter::parse).collect::<Result<_, _>>()?;
         if parsed.is_empty() {
@@ -54,7 +54,7 @@ impl DynamicVoters {
 }
 
 impl DynamicVoter {
-    fn parse(text: &str) -> Result<DynamicVoter, Refused> {
+    fn parse(text: &str) -> Result<DynamicVoter, Rejected> {
         let text = text.trim();
         let Some((id, rest)) = text.split_once('@') else {
             return reject("No @ found in dynamic voter string.");

@@ -56,13 +56,13 @@ impl Fixture {
         self.submit(Request::BrokerHeartbeat(heartbeat(id, epoch, offset))).unwrap();
     }
 
-    fn assign_directory(&mut self, id: i32, directory: u128, made_anew: Option<bool>) {
+    fn assign_directory(&mut self, id: i32, directory: u128, recreated: Option<bool>) {
         let topic = self.image().topic("t").unwrap().id;
         let request = AssignReplicasToDirs {
             broker_id: id,
             broker_epoch: self.image().broker(id).unwrap().epoch,
             directories: vec![(Uuid::from_u128(directory), vec![(topic, vec![0])])],
-            made_anew: made_anew.map(|is_recreated| is_recreated.then_some((topic, 0)).into_iter().collect()),
+            made_anew: recreated.map(|is_recreated| is_recreated.then_some((topic, 0)).into_iter().collect()),
         };
         self.submit(Request::AssignReplicasToDirs(request)).unwrap();
     }

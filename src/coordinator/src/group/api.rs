@@ -67,7 +67,7 @@ pub enum GroupRequest {
 impl GroupRequest {
     /// The error response for a request that is invalid regardless of group state, so that it needs no shard
     /// (`GroupCoordinatorService`).
-    pub fn refusal(&self, config: &GroupConfig) -> Option<GroupResponse> {
+    pub fn rejection(&self, config: &GroupConfig) -> Option<GroupResponse> {
         let error = KafkaError::InvalidGroupId;
         match self {
             GroupRequest::JoinGroup(_, request) => {
@@ -81,15 +81,15 @@ impl GroupRequest {
                 };
                 Some(GroupResponse::JoinGroup(JoinGroupResponse::error(error, &request.member_id)))
             }
-            GroupRequest::Share(request) => request.refusal().map(|error| GroupResponse::Share(Err(error))),
+            GroupRequest::Share(request) => request.rejection().map(|error| GroupResponse::Share(Err(error))),
             GroupRequest::ConsumerHeartbeat(sender, request) => request
-                .refusal(sender.api_version, &config.consumer)
+                .rejection(sender.api_version, &config.consumer)
                 .map(|error| GroupResponse::ConsumerHeartbeat(Err(error))),
             GroupRequest::SyncGroup(request) if request.group_id.is_empty() => {
                 Some(GroupResponse::SyncGroup(SyncGroupResponse::error(error)))
             }
             GroupRequest::StreamsHeartbeat(_, request) => {
-                request.refusal().map(|error| GroupResponse::StreamsHeartbeat(Err(error)))
+                request.rejection().map(|error| GroupResponse::StreamsHeartbeat(Err(error)))
             }
             GroupRequest::Heartbeat(request) if request.group_id.is_empty() => Some(GroupResponse::Heartbeat(error)),
             GroupRequest::LeaveGroup(request) if request.group_id.is_empty() => {

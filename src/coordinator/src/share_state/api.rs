@@ -65,7 +65,7 @@ pub struct ShareState {
 
 impl ShareState {
     /// Discards the state of `end` and all later offsets. Returns whether there was any.
-    pub fn cut_off_at(&mut self, end: i64) -> bool {
+    pub fn truncate_at(&mut self, end: i64) -> bool {
         let is_beyond = self.start_offset > end || self.batches.last().is_some_and(|last| last.last_offset >= end);
         self.start_offset = self.start_offset.min(end);
         self.batches.retain(|batch| batch.first_offset < end);
@@ -136,13 +136,13 @@ pub enum ShareStateRequest {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum OperationOutcome {
     Done,
     State(ShareState),
     Summary(StateSummary),
 }
 
-pub type ShareStateResponse = Result<Answer, ApiError>;
+pub type ShareStateResponse = Result<OperationOutcome, ApiError>;
 
 /// A request to advance the log start offset to this offset. The records below it are superseded by committed records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

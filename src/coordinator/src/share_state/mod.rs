@@ -20,8 +20,8 @@ mod rules;
 mod tests;
 
 pub use api::{
-    Answer, Operation, Prune, SharePartitionKey, ShareState, ShareStateRequest, ShareStateResponse, StateBatch,
-    StateSummary, StateUpdate, UNINITIALIZED_DELIVERY_COMPLETE_COUNT, UNINITIALIZED_START_OFFSET,
+    Operation, OperationOutcome, Prune, SharePartitionKey, ShareState, ShareStateRequest, ShareStateResponse,
+    StateBatch, StateSummary, StateUpdate, UNINITIALIZED_DELIVERY_COMPLETE_COUNT, UNINITIALIZED_START_OFFSET,
 };
 
 use super::memory::{Held, Memory};
@@ -232,19 +232,19 @@ impl StateMachine for ShareCoordinator {
         let response = match request {
             ShareStateRequest::Operation(key, operation) => {
                 let is_counted = matches!(operation, Operation::Write(_) | Operation::Read { .. });
-                self.decide(&key, operation, cx.now.wall_ms).map(|(answer, change)| {
+                self.decide(&key, operation, cx.now.wall_ms).map(|(reply, change)| {
                     if let Some(change) = change {
                         self.config.writes.mark(is_counted.into());
                         write(key, change, cx);
                     }
-                    answer
+                    reply
                 })
             }
             ShareStateRequest::TopicsDeleted(topic_ids) => {
                 for key in self.partitions.keys().filter(|key| topic_ids.contains(&key.topic_id)) {
                     write(key.clone(), Change::Tombstone, cx);
                 }
-                Ok(Answer::Done)
+                Ok(OperationOutcome::Done)
             }
         };
         cx.reply_when_committed(token, response);

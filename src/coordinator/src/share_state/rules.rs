@@ -24,7 +24,7 @@ impl ShareCoordinator {
         key: &SharePartitionKey,
         operation: Operation,
         wall_ms: i64,
-    ) -> Result<(Answer, Option<Change>), ApiError> {
+    ) -> Result<(OperationOutcome, Option<Change>), ApiError> {
         not_negative("partition id", key.partition)?;
         let kept = self.partitions.get(key);
         let exists = || require(self.image.partition(key.topic_id, key.partition).is_some(), UNKNOWN);
@@ -36,7 +36,7 @@ impl ShareCoordinator {
                 if kept.is_none() && self.is_full() {
                     return Err(memory_limit_error());
                 }
-                Ok((Answer::Done, Some(initial_snapshot(kept, state_epoch, start_offset, wall_ms))))
+                Ok((OperationOutcome::Done, Some(initial_snapshot(kept, state_epoch, start_offset, wall_ms))))
             }
             Operation::Read { leader_epoch } => {
                 not_negative("leader epoch", leader_epoch)?;
@@ -47,7 +47,14 @@ impl ShareCoordinator {
                 let start_offset = progress.start_offset;
                 let fence = (kept.leader_epoch != leader_epoch)
                     .then(|| self.change(kept, Progress { leader_epoch, batches: Vec::new(), ..*progress }, wall_ms));
-                Ok((Answer::State(ShareState { state_epoch, start_offset, batches: progress.batches.clone() }), fence))
+                Ok((
+                    OperationOutcome::State(ShareState {
+                        state_epoch,
+                        start_offset,
+                        batches: progress.batches.clone(),
+                    }),
+                    fence,
+                ))
             }
             Operation::Write(update) => {
                 not_negative("leader epoch", update.leader_epoch)?;
@@ -57,10 +64,10 @@ impl ShareCoordinator {
                 exists()?;
                 let progress = progress_of(&kept.state.progress, &update);
                 self.check_memory(&kept.state.progress.batches, &progress)?;
-                Ok((Answer::Done, Some(self.change(kept, progress, wall_ms))))
+                Ok((OperationOutcome::Done, Some(self.change(kept, progress, wall_ms))))
             }
-            Operation::Delete => exists().map(|()| (Answer::Done, kept.map(|_| Change::Tombstone))),
-            Operation::Summary => exists().map(|()| (Answer::Summary(kept.map_or(NO_STATE, summary)), None)),
+            Operation::Delete => exists().map(|()| (OperationOutcome::Done, kept.map(|_| Change::Tombstone))),
+            Operation::Summary => exists().map(|()| (OperationOutcome::Summary(kept.map_or(NO_STATE, summary)), None)),
         }
     }
 

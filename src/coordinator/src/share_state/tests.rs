@@ -243,7 +243,7 @@ fn a_response_waits_until_the_state_it_read_is_committed() {
     f.is_replicated_at_once = false;
     assert_eq!([f.ask(0, INITIALIZE), f.ask(0, Operation::Read { leader_epoch: 0 })].concat(), []);
     let state = ShareState { state_epoch: 1, start_offset: 0, batches: Vec::new() };
-    assert_eq!(f.replicate(), [Ok(Answer::Done), Ok(Answer::State(state))]);
+    assert_eq!(f.replicate(), [Ok(OperationOutcome::Done), Ok(OperationOutcome::State(state))]);
     assert_eq!(f.ask(0, update(3, Vec::new())), []);
     assert_eq!(f.advance(5_000), [Err(ApiError::bare(KafkaError::CoordinatorNotAvailable))]);
 }
@@ -267,20 +267,20 @@ fn a_shard_sleeps_once_its_cold_partitions_are_written_again_and_pruned() {
 
 #[test]
 fn at_the_memory_limit_state_may_change_but_not_grow() {
-    let (done, refused) = ([KafkaError::None], [KafkaError::CoordinatorNotAvailable]);
+    let (done, rejected) = ([KafkaError::None], [KafkaError::CoordinatorNotAvailable]);
     let codes = |replies: Vec<ShareStateResponse>| -> Vec<_> {
         replies.into_iter().map(|reply| reply.map_or_else(|failure| failure.error, |_| KafkaError::None)).collect()
     };
     let mut f = Fixture::new(ShareCoordinatorConfig { memory: Arc::new(Memory::new(1 << 21)), ..Default::default() });
     let many = |count: i64| (0..count).map(|at| batch(2 * at, 2 * at, 2, 1)).collect();
     f.ask(0, INITIALIZE);
-    assert_eq!(codes(f.ask(0, update(0, many(50_001)))), refused);
+    assert_eq!(codes(f.ask(0, update(0, many(50_001)))), rejected);
     assert_eq!(codes(f.ask(0, update(0, many(50_000)))), done);
     f.ask(1, INITIALIZE);
     assert_eq!(codes(f.ask(1, update(0, many(30_000)))), done);
 
-    assert_eq!(codes(f.ask(2, INITIALIZE)), refused);
-    assert_eq!(codes(f.ask(1, update(0, many(30_001)))), refused);
+    assert_eq!(codes(f.ask(2, INITIALIZE)), rejected);
+    assert_eq!(codes(f.ask(1, update(0, many(30_001)))), rejected);
     assert_eq!(codes(f.ask(1, update(2, many(30_001)))), done);
     assert_eq!(codes(f.ask(0, update(100_000, Vec::new()))), done);
     assert_eq!(codes(f.ask(2, INITIALIZE)), done);

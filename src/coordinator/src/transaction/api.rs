@@ -43,7 +43,7 @@ pub enum Operation {
 pub enum TransactionRequest {
     Operation(Arc<str>, Operation),
     /// An operation that fails with CONCURRENT_TRANSACTIONS instead of waiting for the previous transaction's markers.
-    Impatient(Arc<str>, Operation),
+    WithoutWaiting(Arc<str>, Operation),
     /// The result of [`Call::WriteMarkers`], for each of its partitions.
     MarkersWritten(MarkerCall, Vec<KafkaError>),
     /// The result of [`Call::NewProducerId`].
@@ -52,7 +52,7 @@ pub enum TransactionRequest {
 
 /// The result of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum OperationOutcome {
     Done,
     /// The producer id and epoch to continue with.
     Producer(Producer),
@@ -60,13 +60,13 @@ pub enum Answer {
     Verified(Vec<bool>),
 }
 
-pub type TransactionResponse = Result<Answer, KafkaError>;
+pub type TransactionResponse = Result<OperationOutcome, KafkaError>;
 
 /// The code for each of the `count` partitions that were to be added or verified.
 pub fn partition_errors(response: TransactionResponse, count: usize) -> Vec<KafkaError> {
     let code = |is_added| if is_added { KafkaError::None } else { KafkaError::TransactionAbortable };
     match response {
-        Ok(Answer::Verified(added)) => added.into_iter().map(code).collect(),
+        Ok(OperationOutcome::Verified(added)) => added.into_iter().map(code).collect(),
         other => vec![other.err().unwrap_or(KafkaError::None); count],
     }
 }

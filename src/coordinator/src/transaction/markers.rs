@@ -33,7 +33,7 @@ impl Markers {
     }
 
     /// Whether the partition's marker has yet to be written.
-    pub fn lacks(&self, partition: &TopicPartition) -> bool {
+    pub fn is_missing(&self, partition: &TopicPartition) -> bool {
         self.unsent.contains(partition) || self.sent.contains(partition)
     }
 
@@ -53,7 +53,7 @@ impl Markers {
         by_leader
     }
 
-    pub fn answered(&mut self, call: &MarkerCall, errors: &[KafkaError]) {
+    pub fn on_response(&mut self, call: &MarkerCall, errors: &[KafkaError]) {
         for (partition, error) in call.partitions.iter().zip(errors) {
             let Some(partition) = self.sent.take(partition) else { continue };
             match error {

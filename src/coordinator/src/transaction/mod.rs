@@ -26,7 +26,8 @@ pub use records::{Transaction, TransactionRecord, TransactionState};
 pub use rules::LAST_EPOCH;
 
 use self::api::{
-    Answer, Call, EPOCH_BUMP_VERSION, MarkerCall, Operation, TopicPartition, TransactionRequest, TransactionResponse,
+    Call, EPOCH_BUMP_VERSION, MarkerCall, Operation, OperationOutcome, TopicPartition, TransactionRequest,
+    TransactionResponse,
 };
 use self::markers::Markers;
 use self::rules::{Rules, Step};
@@ -149,7 +150,7 @@ impl TransactionCoordinator {
         let mut transaction = known.transaction.clone();
         transaction
             .partitions
-            .retain(|partition| known.markers.as_ref().is_none_or(|markers| markers.lacks(partition)));
+            .retain(|partition| known.markers.as_ref().is_none_or(|markers| markers.is_missing(partition)));
         Some(transaction)
     }
 
@@ -193,10 +194,10 @@ impl TransactionCoordinator {
         let resumed = is_unknown.then(|| notes::resumed(&self.image, id, &asked.operation)).flatten();
         let (known, mut rules) = self.known_and_rules(id, cx);
         match rules.decide(known.or(resumed.as_ref()), &asked.operation) {
-            Err(error) => self.answer(token, id, Err(error), cx),
-            Ok(Step::Answer(answer)) => self.answer(token, id, Ok(answer), cx),
-            Ok(Step::Write(next, answer)) => {
-                if let (TransactionState::Empty, Answer::Producer(producer)) = (next.state, &answer) {
+            Err(error) => self.respond(token, id, Err(error), cx),
+            Ok(Step::Respond(response)) => self.respond(token, id, Ok(response), cx),
+            Ok(Step::Write(next, response)) => {
+                if let (TransactionState::Empty, OperationOutcome::Producer(producer)) = (next.state, &response) {
                     tracing::info!(
                         "Initialized transactionalId {} with producerId {} and producer epoch {}",
                         id.escape_debug(),
@@ -205,7 +206,7 @@ impl TransactionCoordinator {
                     );
                 }
                 self.write(id, next, None, cx);
-                cx.reply_when_committed(token, Ok(answer));
+                cx.reply_when_committed(token, Ok(response));
             }
             Ok(Step::Fence(aborted)) => {
                 self.write(id, aborted, Some(token), cx);
@@ -229,7 +230,7 @@ impl TransactionCoordinator {
         }
     }
 
-    fn answer(&self, token: RequestToken, id: &str, response: TransactionResponse, cx: &mut TransactionCx<'_>) {
+    fn respond(&self, token: RequestToken, id: &str, response: TransactionResponse, cx: &mut TransactionCx<'_>) {
         match self.ids.get(id) {
             Some(known) if known.offset < self.high_watermark => cx.reply(token, response),
             _ => cx.reply_when_committed(token, response),
@@ -301,7 +302,7 @@ impl TransactionCoordinator {
         if let Some(TransactionEntry { offset, markers: Some(markers), .. }) = self.ids.get_mut(&call.transactional_id)
             && (*offset, self.epoch) == (call.decided_offset, call.marker.coordinator_epoch)
         {
-            markers.answered(call, errors);
+            markers.on_response(call, errors);
             self.complete_or_retry(&call.transactional_id, cx);
         }
     }
@@ -335,12 +336,12 @@ impl TransactionCoordinator {
         self.schedule_expiry(cx);
     }
 
-    fn expire_fewer_at_once(&mut self, refused: usize, cx: &mut TransactionCx<'_>) {
+    fn expire_fewer_at_once(&mut self, rejected: usize, cx: &mut TransactionCx<'_>) {
         // A batch above the current limit means that another batch of this expiry pass has already halved the limit.
-        if (2..=self.tombstones_at_once).contains(&refused) {
-            self.tombstones_at_once = refused / 2;
+        if (2..=self.tombstones_at_once).contains(&rejected) {
+            self.tombstones_at_once = rejected / 2;
             tracing::info!(
-                "{refused} tombstones of transactional ids exceed max.message.bytes; {} are written at a time",
+                "{rejected} tombstones of transactional ids exceed max.message.bytes; {} are written at a time",
                 self.tombstones_at_once
             );
             cx.schedule(TimerKey::Expiry, 0, ());
@@ -385,7 +386,7 @@ impl StateMachine for TransactionCoordinator {
                 let deadline_ms = cx.now.mono_ms.saturating_add(self.config.markers_wait_ms);
                 self.operate(token, Parked { id, operation, deadline_ms }, cx);
             }
-            TransactionRequest::Impatient(id, operation) => {
+            TransactionRequest::WithoutWaiting(id, operation) => {
                 self.operate(token, Parked { id, operation, deadline_ms: 0 }, cx)
             }
             TransactionRequest::MarkersWritten(call, errors) => self.markers_written(&call, &errors, cx),

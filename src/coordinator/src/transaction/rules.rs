@@ -1,7 +1,7 @@
 //! The state transitions of a transactional id: the rules of Kafka's `TransactionCoordinator`, with its codes in its
 //! order.
 
-use super::api::{Answer, EPOCH_BUMP_VERSION, Operation, TopicPartition};
+use super::api::{EPOCH_BUMP_VERSION, Operation, OperationOutcome, TopicPartition};
 use super::records::Transaction;
 use super::records::TransactionState::{self, Complete, Empty, Ongoing, Prepare};
 use crate::runtime::{NO_PRODUCER_ID, TransactionResult};
@@ -16,8 +16,8 @@ pub const LAST_EPOCH: i16 = i16::MAX - 1;
 #[derive(Debug)]
 pub(super) enum Step {
     /// Respond without changing any state.
-    Answer(Answer),
-    Write(Transaction, Answer),
+    Respond(OperationOutcome),
+    Write(Transaction, OperationOutcome),
     /// Abort the open transaction with this record before handling the operation.
     Fence(Transaction),
     /// Wait until the markers of the previous transaction are written.
@@ -68,7 +68,7 @@ impl Rules<'_> {
             update_ms: self.wall_ms,
             client_version: 0,
         };
-        Step::Write(first, Answer::Producer(producer))
+        Step::Write(first, OperationOutcome::Producer(producer))
     }
 
     fn next_epoch(
@@ -99,8 +99,8 @@ impl Rules<'_> {
             },
         }
         next.last_epoch = expected.map_or(NO_PRODUCER_EPOCH, |expected| expected.epoch);
-        let answer = Answer::Producer(next.producer);
-        Ok(Step::Write(next, answer))
+        let response = OperationOutcome::Producer(next.producer);
+        Ok(Step::Write(next, response))
     }
 
     fn add(
@@ -116,7 +116,7 @@ impl Rules<'_> {
         }
         check_producer(known, producer)?;
         if known.state == Ongoing && partitions.iter().all(|partition| has(known, partition)) {
-            return Ok(Step::Answer(Answer::Done));
+            return Ok(Step::Respond(OperationOutcome::Done));
         }
         let start_ms = if known.state == Ongoing { known.start_ms } else { self.wall_ms };
         let mut next = Transaction { start_ms, client_version: version, ..self.with_state(known, Ongoing) };
@@ -124,7 +124,7 @@ impl Rules<'_> {
         next.partitions.sort_unstable();
         next.partitions.dedup();
         next.partitions.shrink_to_fit();
-        Ok(Step::Write(next, Answer::Done))
+        Ok(Step::Write(next, OperationOutcome::Done))
     }
 
     fn end(&self, known: &Transaction, producer: Producer, result: TransactionResult) -> Result<Step, KafkaError> {
@@ -132,10 +132,10 @@ impl Rules<'_> {
         match known.state {
             Ongoing => Ok(Step::Write(
                 Transaction { client_version: 0, ..self.with_state(known, Prepare(result)) },
-                Answer::Done,
+                OperationOutcome::Done,
             )),
             Prepare(_) => Ok(Step::AwaitMarkers),
-            Complete(ended) if ended == result => Ok(Step::Answer(Answer::Done)),
+            Complete(ended) if ended == result => Ok(Step::Respond(OperationOutcome::Done)),
             Empty | Complete(_) => Err(KafkaError::InvalidTxnState),
         }
     }
@@ -158,7 +158,7 @@ impl Rules<'_> {
                 if known.client_version < EPOCH_BUMP_VERSION {
                     return Err(KafkaError::ProducerFenced);
                 }
-                return Ok(Step::Answer(Answer::Producer(known.producer)));
+                return Ok(Step::Respond(OperationOutcome::Producer(known.producer)));
             }
             Complete(_) if producer == before => return Err(KafkaError::InvalidTxnState),
             _ => check_producer(known, producer)?,
@@ -168,8 +168,8 @@ impl Rules<'_> {
             return Err(KafkaError::InvalidTxnState);
         }
         let Some(next) = self.prepare_with_new_epoch(known, result) else { return Ok(Step::AwaitProducerId) };
-        let answer = Answer::Producer(producer_after(&next));
-        Ok(Step::Write(next, answer))
+        let response = OperationOutcome::Producer(producer_after(&next));
+        Ok(Step::Write(next, response))
     }
 
     /// Moves to PrepareCommit or PrepareAbort and bumps the epoch. Returns `None` if a new producer id is needed and
@@ -213,7 +213,9 @@ fn verify(known: &Transaction, producer: Producer, partitions: &[TopicPartition]
     check_producer(known, producer)?;
     Ok(match known.state {
         Prepare(_) => Step::AwaitMarkers,
-        _ => Step::Answer(Answer::Verified(partitions.iter().map(|partition| has(known, partition)).collect())),
+        _ => Step::Respond(OperationOutcome::Verified(
+            partitions.iter().map(|partition| has(known, partition)).collect(),
+        )),
     })
 }
 

@@ -73,7 +73,7 @@ impl Fixture {
 
 const INIT: Operation = Operation::InitProducerId { timeout_ms: 60_000, expected: None };
 const PRODUCER: Producer = Producer { id: 0, epoch: 0 };
-const DONE: TransactionResponse = Ok(Answer::Done);
+const DONE: TransactionResponse = Ok(OperationOutcome::Done);
 const STRICT: Strictness = Strictness::strict(None);
 
 fn add(version: i16) -> Operation {
@@ -85,7 +85,7 @@ fn end(result: TransactionResult) -> Operation {
 }
 
 fn producer_response(id: i64, epoch: i16) -> TransactionResponse {
-    Ok(Answer::Producer(Producer { id, epoch }))
+    Ok(OperationOutcome::Producer(Producer { id, epoch }))
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn a_request_waits_briefly_for_markers_and_blocks_no_other() {
     let end = Operation::End { producer: Producer { id: 0, epoch: 0 }, result: TransactionResult::Abort, version: 2 };
     assert_eq!([f.ask("a", end), f.ask("a", INIT), f.advance(99)].concat(), []);
     let verify = Operation::Verify { producer: Producer { id: 1, epoch: 0 }, partitions: vec![("t".into(), 0)] };
-    assert_eq!(f.ask("b", verify), [Ok(Answer::Verified(vec![false]))]);
+    assert_eq!(f.ask("b", verify), [Ok(OperationOutcome::Verified(vec![false]))]);
     assert_eq!(f.advance(1), [Err(KafkaError::ConcurrentTransactions)]);
     assert_eq!(f.advance(900), [Err(KafkaError::CoordinatorNotAvailable)], "the EndTxn request times out");
     // The abort still takes effect, although the EndTxn request timed out.

@@ -88,7 +88,7 @@ fn a_retry_a_short_response_a_new_leader_and_a_deletion_change_no_count() {
 }
 
 #[test]
-fn consumers_with_one_client_id_are_told_apart_and_a_group_can_be_hidden() {
+fn consumers_with_one_client_id_are_distinguished_and_a_group_can_be_hidden() {
     let (cluster, place) = (Cluster::new(), at("t", 0));
     cluster.write(place, 0..3, None);
     ["open", "secret"].into_iter().for_each(|group| cluster.look_up(group, place));

@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_existing_event_is_refused() {
+    fn an_existing_event_is_rejected() {
         let _event = create_event(Kind::CONT).unwrap();
         assert_eq!(create_event(Kind::CONT).unwrap_err().kind(), io::ErrorKind::AlreadyExists);
     }

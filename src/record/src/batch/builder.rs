@@ -284,7 +284,7 @@ impl StreamingBuilder {
     /// Appends a record of another batch.
     pub fn append(&mut self, offset: i64, timestamp: i64, record: StreamedRecord<'_, '_>) -> Result<(), BatchError> {
         let mut record = match record {
-            StreamedRecord::Whole(record) => {
+            StreamedRecord::Complete(record) => {
                 self.append_fields(offset, timestamp, record.key, record.value, record.headers());
                 return Ok(());
             }

@@ -107,8 +107,8 @@ fn read(bytes: &[u8]) -> Result<Option<Message<'_>>, BatchError> {
         },
         Some(magic) => return Err(BatchError::BadMagic(*magic as i8)),
     };
-    let Some(whole) = bytes.get(..header.size_in_bytes()) else { return Ok(None) };
-    let mut rest = whole.get(KEY_SIZE_OFFSET[usize::from(header.magic == 1)]..).unwrap_or(&[]);
+    let Some(complete) = bytes.get(..header.size_in_bytes()) else { return Ok(None) };
+    let mut rest = complete.get(KEY_SIZE_OFFSET[usize::from(header.magic == 1)]..).unwrap_or(&[]);
     let mut nullable = || -> Result<Option<&[u8]>, BatchError> {
         let (size, after) = rest.split_first_chunk::<4>().ok_or(TRUNCATED_FIELD)?;
         rest = after;
@@ -292,11 +292,11 @@ mod tests {
         for (magic, codec, bytes) in written() {
             let size = BatchHeader::parse_stored(&bytes).unwrap().size_in_bytes();
             for bit in CRC_OFFSET * 8..size * 8 {
-                let mut damaged = bytes[..size].to_vec();
-                damaged[bit / 8] ^= 1 << (bit % 8);
-                assert!(verify_stored_crc(&damaged).is_err(), "magic {magic}, {codec}, bit {bit}");
+                let mut corrupt = bytes[..size].to_vec();
+                corrupt[bit / 8] ^= 1 << (bit % 8);
+                assert!(verify_stored_crc(&corrupt).is_err(), "magic {magic}, {codec}, bit {bit}");
                 // The conversion may succeed or fail, but must not panic.
-                let _ = upgrade(&damaged, 1 << 16);
+                let _ = upgrade(&corrupt, 1 << 16);
             }
         }
     }
@@ -317,11 +317,11 @@ mod tests {
 
     #[test]
     fn a_truncated_message_is_distinguished_from_a_corrupt_one() {
-        let whole = message((0, 5), -1, Some(b"key"), Some(b"value"), CompressionType::None);
-        for len in 0..whole.len() {
-            let cut = verify_stored_crc(&whole[..len]);
-            assert!(matches!(cut, Err(BatchError::Truncated { .. })), "{len}: {cut:?}");
+        let complete = message((0, 5), -1, Some(b"key"), Some(b"value"), CompressionType::None);
+        for len in 0..complete.len() {
+            let truncated = verify_stored_crc(&complete[..len]);
+            assert!(matches!(truncated, Err(BatchError::Truncated { .. })), "{len}: {truncated:?}");
         }
-        assert_eq!(records(&BatchHeader::parse(&upgrade(&whole, 0).unwrap()).unwrap(), &[]).count(), 1);
+        assert_eq!(records(&BatchHeader::parse(&upgrade(&complete, 0).unwrap()).unwrap(), &[]).count(), 1);
     }
 }

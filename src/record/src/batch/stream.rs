@@ -187,10 +187,10 @@ impl<'a> RecordStream<'a> {
         Ok(RecordMeta { timestamp_delta, offset_delta, key_size, value_size })
     }
 
-    /// As [`RecordStream::whole_record`], but also parses the last record, so that a malformed record is reported in
+    /// As [`RecordStream::complete_record`], but also parses the last record, so that a malformed record is reported in
     /// preference to trailing bytes.
     fn checked_record(&mut self) -> Result<(usize, usize, usize), BatchError> {
-        let (at, prefix, size) = self.whole_record()?;
+        let (at, prefix, size) = self.complete_record()?;
         if self.left == 1 {
             RecordView::parse_body(self.buffer.get(at..at + size).unwrap_or(&[]), prefix + size)?;
         }
@@ -198,7 +198,7 @@ impl<'a> RecordStream<'a> {
     }
 
     /// Buffers a complete record. Returns the position of its body, the size of its prefix and the size of its body.
-    fn whole_record(&mut self) -> Result<(usize, usize, usize), BatchError> {
+    fn complete_record(&mut self) -> Result<(usize, usize, usize), BatchError> {
         let (prefix, size) = self.record_size()?;
         Ok((self.buffer_body(size)?, prefix, size))
     }

@@ -40,13 +40,13 @@ fn a_built_batch_reads_back() {
 fn iteration_ends_at_a_truncated_batch() {
     let mut two = [sample(Compression::None), sample(Compression::None)].concat();
     assert!(batches(&two).all(|b| b.is_ok()));
-    let whole = two.len() / 2;
-    two.truncate(whole + 20);
+    let complete = two.len() / 2;
+    two.truncate(complete + 20);
     let mut it = batches(&two);
-    assert_eq!(it.next().map(|b| b.map(|b| b.1)), Some(Ok(0..whole)));
+    assert_eq!(it.next().map(|b| b.map(|b| b.1)), Some(Ok(0..complete)));
     assert_eq!(it.next().map(|b| b.map(|b| b.1)), Some(Err(BatchError::Truncated { needed: 61, left: 20 })));
     assert_eq!(it.next(), None);
-    assert_eq!(it.position(), whole);
+    assert_eq!(it.position(), complete);
 }
 
 #[test]

@@ -153,7 +153,7 @@ impl ProduceError {
 }
 
 /// Builds an error whose response has -1 as the log start offset.
-fn refused(code: ProduceErrorCode, detail: String) -> ProduceError {
+fn rejected(code: ProduceErrorCode, detail: String) -> ProduceError {
     ProduceError::new(code, false, detail)
 }
 
@@ -232,7 +232,7 @@ pub fn validate_for_produce(
         (CompressionType::None, true) => {
             let mut scan = RecordScan::new(&header, &batch[RECORD_BATCH_OVERHEAD..]);
             while let Some(record) = scan.next_meta()? {
-                checks.check(&record, || describe_whole(&header, &record));
+                checks.check(&record, || describe_fully(&header, &record));
             }
             restamped(header, bytes.slice(RECORD_BATCH_OVERHEAD..size), rules, checks)?
         }
@@ -275,7 +275,7 @@ fn next_batch(bytes: &[u8]) -> Result<Option<(usize, i8)>, ProduceError> {
     let length = i32::from_be_bytes(*length);
     if length < RECORD_OVERHEAD_V0 {
         let text = format!("Record size {length} is less than the minimum record overhead ({RECORD_OVERHEAD_V0})");
-        return Err(ProduceError { message: Some(text.clone()), ..refused(ProduceErrorCode::CorruptMessage, text) });
+        return Err(ProduceError { message: Some(text.clone()), ..rejected(ProduceErrorCode::CorruptMessage, text) });
     }
     if bytes.len() < HEADER_SIZE_UP_TO_MAGIC {
         return Ok(None);
@@ -284,11 +284,11 @@ fn next_batch(bytes: &[u8]) -> Result<Option<(usize, i8)>, ProduceError> {
     if !(0..=CURRENT_MAGIC_VALUE).contains(&magic) {
         // Among the request-level errors, Kafka sends a message only for an invalid size or magic.
         let text = format!("Invalid magic found in record: {magic}");
-        return Err(ProduceError { message: Some(text.clone()), ..refused(ProduceErrorCode::CorruptMessage, text) });
+        return Err(ProduceError { message: Some(text.clone()), ..rejected(ProduceErrorCode::CorruptMessage, text) });
     }
     if length.checked_add(LOG_OVERHEAD as i32).is_none() {
         // Kafka's sum overflows, and it throws.
-        return Err(refused(ProduceErrorCode::UnknownServerError, format!("Record size {length}")));
+        return Err(rejected(ProduceErrorCode::UnknownServerError, format!("Record size {length}")));
     }
     let size = LOG_OVERHEAD + length as usize;
     Ok((size <= bytes.len()).then_some((size, magic)))
@@ -307,7 +307,7 @@ pub fn peek_transactional(bytes: &[u8]) -> Result<bool, ProduceError> {
 pub fn check_request(bytes: &[u8], version: i16) -> Result<(), ProduceError> {
     let size = only_batch(bytes, version)?;
     if size < super::PRODUCER_ID_OFFSET + 8 {
-        return Err(refused(ProduceErrorCode::UnknownServerError, "batch ends before its producer's id".to_owned()));
+        return Err(rejected(ProduceErrorCode::UnknownServerError, "batch ends before its producer's id".to_owned()));
     }
     Ok(())
 }
@@ -317,23 +317,23 @@ fn only_batch(bytes: &[u8], version: i16) -> Result<usize, ProduceError> {
     let Some((size, magic)) = next_batch(bytes)? else {
         let detail =
             format!("Produce requests with version {version} must have at least one record batch per partition");
-        return Err(refused(ProduceErrorCode::InvalidRecord, detail));
+        return Err(rejected(ProduceErrorCode::InvalidRecord, detail));
     };
     if magic != CURRENT_MAGIC_VALUE {
         let detail = format!(
             "Produce requests with version {version} are only allowed to contain record batches with magic version 2"
         );
-        return Err(refused(ProduceErrorCode::InvalidRecord, detail));
+        return Err(rejected(ProduceErrorCode::InvalidRecord, detail));
     }
     if version < 7 {
         match CompressionType::from_id(bytes[super::ATTRIBUTES_OFFSET + 1] & 7) {
             None => {
-                return Err(refused(ProduceErrorCode::UnknownServerError, "Unknown compression type id".to_owned()));
+                return Err(rejected(ProduceErrorCode::UnknownServerError, "Unknown compression type id".to_owned()));
             }
             Some(CompressionType::Zstd) => {
                 let detail =
                     format!("Produce requests with version {version} are not allowed to use ZStandard compression");
-                return Err(refused(ProduceErrorCode::UnsupportedCompressionType, detail));
+                return Err(rejected(ProduceErrorCode::UnsupportedCompressionType, detail));
             }
             Some(_) => {}
         }
@@ -344,7 +344,7 @@ fn only_batch(bytes: &[u8], version: i16) -> Result<usize, ProduceError> {
         let detail = format!(
             "Produce requests with version {version} are only allowed to contain exactly one record batch per partition"
         );
-        return Err(refused(ProduceErrorCode::InvalidRecord, detail));
+        return Err(rejected(ProduceErrorCode::InvalidRecord, detail));
     }
     Ok(size)
 }
@@ -369,12 +369,12 @@ fn analyze(batch: &[u8], rules: &ProduceRules<'_>) -> Result<BatchHeader, Produc
             batch.len(),
             rules.max_message_bytes
         );
-        return Err(refused(ProduceErrorCode::MessageTooLarge, detail));
+        return Err(rejected(ProduceErrorCode::MessageTooLarge, detail));
     }
-    let header = BatchHeader::parse(batch).map_err(|e| refused(ProduceErrorCode::CorruptMessage, e.to_string()))?;
+    let header = BatchHeader::parse(batch).map_err(|e| rejected(ProduceErrorCode::CorruptMessage, e.to_string()))?;
     if compute_crc(batch) != header.crc {
         let detail = format!("Record is corrupt (stored crc = {}) in topic partition {topic}-{partition}.", header.crc);
-        return Err(refused(ProduceErrorCode::CorruptMessage, detail));
+        return Err(rejected(ProduceErrorCode::CorruptMessage, detail));
     }
     header.compression()?;
     Ok(header)
@@ -417,7 +417,7 @@ fn check_segment(size: usize, rules: &ProduceRules<'_>) -> Result<(), ProduceErr
         "Message batch size is {size} bytes in append to partition {}-{}, which exceeds the maximum configured segment size of {}.",
         rules.topic, rules.partition, rules.segment_bytes
     );
-    Err(refused(ProduceErrorCode::RecordListTooLarge, detail))
+    Err(rejected(ProduceErrorCode::RecordListTooLarge, detail))
 }
 
 /// Keeps the producer's payload, and corrects maxTimestamp and the timestamp type in the header.
@@ -452,7 +452,7 @@ fn rebuilt(
     let mut rebuild = Rebuild::new(target, rules.max_message_bytes);
     let mut take = |record: RecordView<'_>| {
         let meta = record.meta();
-        let ok = checks.check(&meta, || describe_whole(header, &meta));
+        let ok = checks.check(&meta, || describe_fully(header, &meta));
         if ok && checks.count_of_errors == 0 {
             rebuild.append(header.record_timestamp(record.timestamp_delta), &record);
         }
@@ -477,7 +477,7 @@ fn rebuilt(
             "Message batch size in append to partition {}-{} exceeds the maximum configured size of {}.",
             rules.topic, rules.partition, rules.max_message_bytes
         );
-        return Err(refused(ProduceErrorCode::MessageTooLarge, detail));
+        return Err(rejected(ProduceErrorCode::MessageTooLarge, detail));
     };
     Ok(ValidatedBatch {
         header: BatchHeader::parse(&bytes)?,
@@ -488,7 +488,7 @@ fn rebuilt(
 }
 
 /// `DefaultRecord.toString`.
-fn describe_whole(header: &BatchHeader, record: &RecordMeta) -> String {
+fn describe_fully(header: &BatchHeader, record: &RecordMeta) -> String {
     describe("DefaultRecord", header, record, record.key_size.max(0), record.value_size.max(0))
 }
 
@@ -546,7 +546,7 @@ impl<'a> RecordChecks<'a> {
         let index = self.index;
         self.index = self.index.wrapping_add(1);
         if rules.compacted && record.key_size < 0 {
-            self.refuse(index, false, || {
+            self.reject(index, false, || {
                 format!(
                     "Compacted topic cannot accept message without key in topic partition {}-{}",
                     rules.topic, rules.partition
@@ -560,7 +560,7 @@ impl<'a> RecordChecks<'a> {
                 let offset = self.base_offset.wrapping_add(i64::from(record.offset_delta));
                 let earliest = self.wall_ms.wrapping_sub(rules.timestamp_before_max_ms);
                 let latest = self.wall_ms.wrapping_add(rules.timestamp_after_max_ms);
-                self.refuse(index, true, || {
+                self.reject(index, true, || {
                     format!(
                         "Timestamp {timestamp} of message with offset {offset} is out of range. The timestamp should be within [{earliest}, {latest}]"
                     )
@@ -568,7 +568,7 @@ impl<'a> RecordChecks<'a> {
                 return false;
             }
         } else if self.batch_append_time.is_some() {
-            self.refuse(index, true, || {
+            self.reject(index, true, || {
                 format!(
                     "Invalid timestamp type in message {}. Producer should not set timestamp type to LogAppendTime.",
                     describe()
@@ -582,7 +582,7 @@ impl<'a> RecordChecks<'a> {
     }
 
     #[cold]
-    fn refuse(&mut self, index: i32, timestamp: bool, text: impl FnOnce() -> String) {
+    fn reject(&mut self, index: i32, timestamp: bool, text: impl FnOnce() -> String) {
         self.count_of_errors += 1;
         self.any_invalid_timestamp |= timestamp;
         if self.errors.len() < MAX_RECORD_ERRORS {

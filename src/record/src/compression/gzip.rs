@@ -96,26 +96,26 @@ impl Drop for Decoder<'_> {
 
 /// Returns the bytes after a gzip member's header.
 fn after_header(input: &[u8]) -> io::Result<&[u8]> {
-    let cut = || corrupt("gzip: header is truncated");
+    let truncated = || corrupt("gzip: header is truncated");
     if !input.starts_with(&MAGIC) {
         return Err(corrupt("gzip: not in GZIP format"));
     }
-    let flags = *input.get(3).ok_or_else(cut)?;
-    let mut rest = input.get(10..).ok_or_else(cut)?;
+    let flags = *input.get(3).ok_or_else(truncated)?;
+    let mut rest = input.get(10..).ok_or_else(truncated)?;
     if flags & FEXTRA != 0 {
-        let (length, tail) = rest.split_first_chunk::<2>().ok_or_else(cut)?;
-        rest = tail.get(usize::from(u16::from_le_bytes(*length))..).ok_or_else(cut)?;
+        let (length, tail) = rest.split_first_chunk::<2>().ok_or_else(truncated)?;
+        rest = tail.get(usize::from(u16::from_le_bytes(*length))..).ok_or_else(truncated)?;
     }
     for text in [FNAME, FCOMMENT] {
         if flags & text != 0 {
-            let end = rest.iter().position(|b| *b == 0).ok_or_else(cut)?;
+            let end = rest.iter().position(|b| *b == 0).ok_or_else(truncated)?;
             rest = &rest[end + 1..];
         }
     }
     if flags & FHCRC != 0 {
         let mut crc = Crc::new();
         crc.update(&input[..input.len() - rest.len()]);
-        let (expected, tail) = rest.split_first_chunk::<2>().ok_or_else(cut)?;
+        let (expected, tail) = rest.split_first_chunk::<2>().ok_or_else(truncated)?;
         if *expected != (crc.sum() as u16).to_le_bytes() {
             return Err(corrupt("gzip: corrupt header"));
         }

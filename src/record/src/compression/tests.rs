@@ -38,8 +38,8 @@ fn more_than_the_limit_is_its_own_error() {
 #[test]
 fn a_truncated_stream_is_an_error() {
     for codec in CODECS.into_iter().skip(1) {
-        let whole = packed(codec, b"some bytes that are not very long, but long enough to be cut somewhere");
-        let e = decompress(codec.codec(), &whole[..whole.len() / 2], 1_000);
+        let complete = packed(codec, b"some bytes that are not very long, but long enough to be cut somewhere");
+        let e = decompress(codec.codec(), &complete[..complete.len() / 2], 1_000);
         assert!(matches!(e, Err(CompressionError::Corrupt(_))), "{codec:?}");
     }
 }

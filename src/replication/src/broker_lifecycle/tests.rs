@@ -61,7 +61,7 @@ impl Fixture {
     }
 
     fn respond(&mut self, number: u64, result: Result<Response, KafkaError>, offset: i64) {
-        self.broker.answered(number, result.map_err(ApiError::bare), offset, self.now);
+        self.broker.on_response(number, result.map_err(ApiError::bare), offset, self.now);
     }
 
     fn register(&mut self, epoch: i64) {
@@ -149,7 +149,7 @@ fn registration_blocked_by_a_previous_incarnation_is_retried_until_the_timeout()
         assert_eq!(fixture.now.mono_ms + within_ms, begun_ms + LIMITS.registration_ms);
         fixture.respond(number, Err(KafkaError::DuplicateBrokerRegistration), -1);
     }
-    let rejected = |error| Some(End::Refused(ApiError::bare(error)));
+    let rejected = |error| Some(End::Rejected(ApiError::bare(error)));
     assert_eq!(fixture.broker.end().cloned(), rejected(KafkaError::DuplicateBrokerRegistration));
     assert_eq!((fixture.phase(), fixture.broker.next(fixture.now)), (Phase::ShuttingDown, Step::Nothing));
     for error in [KafkaError::InconsistentClusterId, KafkaError::RequestTimedOut] {
@@ -305,7 +305,7 @@ fn stopping_broker_serves_until_the_controller_allows_shutdown() {
     let mut fixture = Fixture::running();
     fixture.broker.stop(fixture.now);
     fixture.reply(Err(KafkaError::StaleBrokerEpoch));
-    assert_eq!(fixture.broker.end(), Some(&End::Refused(ApiError::bare(KafkaError::StaleBrokerEpoch))));
+    assert_eq!(fixture.broker.end(), Some(&End::Rejected(ApiError::bare(KafkaError::StaleBrokerEpoch))));
 }
 
 #[test]
@@ -321,7 +321,7 @@ fn retriable_registration_error_does_not_abort_startup() {
 
 #[test]
 fn shutdown_request_waits_for_the_heartbeat_in_flight() {
-    for is_answered in [true, false] {
+    for has_response in [true, false] {
         let mut fixture = Fixture::running();
         let (_, number, _) = fixture.heartbeat();
         fixture.broker.stop(fixture.now);
@@ -329,12 +329,12 @@ fn shutdown_request_waits_for_the_heartbeat_in_flight() {
             matches!(fixture.broker.next(fixture.now), Step::Wait { .. }),
             "the heartbeat in flight could unfence the stopped broker"
         );
-        if is_answered {
+        if has_response {
             fixture.respond(number, Ok(Response::BrokerHeartbeat(IN_SERVICE)), EPOCH);
         }
         let (after_ms, _, heartbeat) = fixture.heartbeat();
         assert!(heartbeat.want_shut_down);
-        assert_eq!(after_ms, if is_answered { 0 } else { LIMITS.heartbeat_ms });
+        assert_eq!(after_ms, if has_response { 0 } else { LIMITS.heartbeat_ms });
     }
 }
 

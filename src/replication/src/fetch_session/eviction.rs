@@ -42,7 +42,7 @@ impl<H: Clone> FetchSessions<H> {
     ///
     /// A session in use is evicted only if it is a consumer's and the memory is for a follower. Otherwise the evicted
     /// client would evict another one with its next fetch.
-    pub(super) fn make_room(&self, bytes: usize, reader: Reader, now: Now) -> bool {
+    pub(super) fn free_memory(&self, bytes: usize, reader: Reader, now: Now) -> bool {
         let mut missing = (self.used_bytes() + bytes).saturating_sub(self.bytes_max);
         if missing == 0 {
             return true;

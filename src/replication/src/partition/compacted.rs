@@ -33,7 +33,7 @@ pub(super) struct CopyState {
     /// as long as the leader keeps tombstones and markers for this follower.
     harmless: Option<OffsetAndEpoch>,
     /// The leader's report when the current copy of the whole log began.
-    report_at_start: CompactionReport,
+    report_at_startup: CompactionReport,
     last_response: Option<Now>,
 }
 
@@ -41,7 +41,7 @@ impl CopyState {
     /// Marks the log as up to date, because a copy of the leader's has replaced it.
     pub fn finish_full_copy(&mut self) {
         self.is_stale = false;
-        self.harmless = Some(harmless_for_new_copy(self.report_at_start));
+        self.harmless = Some(harmless_for_new_copy(self.report_at_startup));
     }
 }
 
@@ -86,7 +86,7 @@ impl<P, F: FetchWait> Partition<P, F> {
     }
 
     /// Whether a repair replaces the whole log. A follower can be stale although its topic is no longer compacted.
-    pub(super) fn repairs_whole_log(&self) -> bool {
+    pub(super) fn repairs_entire_log(&self) -> bool {
         self.log.config().compact || self.is_stale()
     }
 
@@ -114,10 +114,10 @@ impl<P, F: FetchWait> Partition<P, F> {
         source: CompactionReport,
     ) -> bool {
         if !self.repair.patch.as_ref().is_some_and(|patch| self.log.takes(patch)) {
-            self.repair.copy.report_at_start = source;
+            self.repair.copy.report_at_startup = source;
         }
-        let at_start = self.repair.copy.report_at_start;
-        if self.repairs_whole_log()
+        let at_start = self.repair.copy.report_at_startup;
+        if self.repairs_entire_log()
             && source.purged_end > harmless_for_new_copy(at_start).offset.max(asked.fetch_offset)
         {
             self.repair.patch = None;

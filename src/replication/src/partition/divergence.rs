@@ -101,8 +101,8 @@ impl<P, F: FetchWait> Partition<P, F> {
             && !self.membership.is_leader_unclean
             && !self.allows_unclean_election
             && leader_high_watermark <= offset;
-        let refuses = offset < committed && may_be_replaced;
-        if !std::mem::replace(&mut self.refuses_truncation, refuses) && refuses {
+        let rejects = offset < committed && may_be_replaced;
+        if !std::mem::replace(&mut self.refuses_truncation, rejects) && rejects {
             tracing::error!(
                 "Not truncating {} to offset {offset}: its leader is missing committed records up to offset \
                  {committed}. This replica keeps them, and asks the controller for another leader. Check the disk of \
@@ -110,7 +110,7 @@ impl<P, F: FetchWait> Partition<P, F> {
                 self.log.dir().display()
             );
         }
-        let is_full = offset < committed && !refuses && !self.log.may_keep_aside();
+        let is_full = offset < committed && !rejects && !self.log.may_keep_aside();
         if !std::mem::replace(&mut self.repair.is_aside_full, is_full) && is_full {
             tracing::error!(
                 "Not truncating {} to offset {offset}: the committed records up to offset {committed} must first be \
@@ -119,7 +119,7 @@ impl<P, F: FetchWait> Partition<P, F> {
                 self.log.dir().display()
             );
         }
-        refuses || is_full
+        rejects || is_full
     }
 
     /// Carries out [`Follow::Truncate`], unless the role or the epoch has changed since.

@@ -36,10 +36,10 @@ pub enum Remedy {
     /// Ask for the leader's start and end offsets, for
     /// [`Partition::on_out_of_range`](super::Partition::on_out_of_range).
     AskLogRange,
-    /// The leader cannot read the offset: [`Partition::on_leader_damaged`](super::Partition::on_leader_damaged).
-    PassDamage,
+    /// The leader cannot read the offset: [`Partition::on_leader_corrupt`](super::Partition::on_leader_corrupt).
+    SkipCorruption,
     /// Restart the log after the remote records, and do not fetch the partition meanwhile.
-    StartBehindRemote,
+    StartAfterRemote,
     /// Back off. Usually the leader or the follower has stale metadata.
     Wait,
 }
@@ -48,13 +48,13 @@ impl Remedy {
     pub fn of(error: KafkaError, asked: &FetchPosition, remote: RemoteRecords) -> Remedy {
         match (error, remote) {
             (KafkaError::OffsetMovedToTieredStorage, RemoteRecords::SkipMoved | RemoteRecords::SkipAll) => {
-                Remedy::StartBehindRemote
+                Remedy::StartAfterRemote
             }
             (KafkaError::OffsetOutOfRange, RemoteRecords::SkipAll) if asked.fetch_offset == 0 => {
-                Remedy::StartBehindRemote
+                Remedy::StartAfterRemote
             }
             (KafkaError::OffsetOutOfRange, _) => Remedy::AskLogRange,
-            (KafkaError::CorruptMessage, _) => Remedy::PassDamage,
+            (KafkaError::CorruptMessage, _) => Remedy::SkipCorruption,
             _ => Remedy::Wait,
         }
     }

@@ -286,7 +286,7 @@ impl<P, F: FetchWait> Partition<P, F> {
     }
 
     /// Restarts the log after `remote`, because the leader has the requested offset only in remote storage.
-    pub fn start_behind_remote(
+    pub fn start_after_remote(
         &mut self,
         asked: &FetchPosition,
         remote: Range<i64>,
@@ -303,7 +303,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             self.skip_repair(0..remote.end.max(asked.fetch_offset + 1));
             return Ok(());
         }
-        self.log.start_behind_remote(remote, epochs, producers, now)?;
+        self.log.start_after_remote(remote, epochs, producers, now)?;
         self.check_follower();
         Ok(())
     }

@@ -27,8 +27,8 @@ fn unreachable_leader_proposes_a_handover_and_rejects_acks_1_meanwhile() {
     let mut p = leader_in(&dir, Acks::All);
     let (isr, proposal) = proposed(&mut p);
     assert_eq!(isr, [2, 3]);
-    assert_eq!(p.on_isr_answered(&proposal, Err(KafkaError::RequestTimedOut), LATE).0, ProposalFate::Again);
-    assert_eq!(p.on_isr_answered(&proposal, Err(KafkaError::NewLeaderElected), LATE).0, ProposalFate::Settled);
+    assert_eq!(p.on_isr_response(&proposal, Err(KafkaError::RequestTimedOut), LATE).0, ProposalFate::Again);
+    assert_eq!(p.on_isr_response(&proposal, Err(KafkaError::NewLeaderElected), LATE).0, ProposalFate::Settled);
     assert!(matches!(p.append(vec![work(2, Acks::Leader)], LATE)[..], [(2, Err(AppendFailure::NotLeader))]));
     assert_eq!(p.log().high_watermark(), 0);
 }
@@ -55,7 +55,7 @@ fn leader_shrinks_the_isr_if_the_controller_rejects_the_handover() {
     let dir = tempfile::tempdir().unwrap();
     let mut p = leader_in(&dir, Acks::All);
     let (_, proposal) = proposed(&mut p);
-    p.on_isr_answered(&proposal, Err(KafkaError::InvalidRequest), LATE);
+    p.on_isr_response(&proposal, Err(KafkaError::InvalidRequest), LATE);
     assert_eq!(p.take_isr_proposal().unwrap().isr, [(1, -1)]);
     assert_eq!(tokens(&p.append(vec![work(2, Acks::Leader)], LATE)), [2]);
 }

@@ -75,12 +75,12 @@ fn late_fetches_delay_no_commit_however_the_follower_left_the_isr() {
                 leader_recovery_state: 0,
                 partition_epoch: 1,
             };
-            p.on_isr_answered(&proposal, Ok(agreed), late);
+            p.on_isr_response(&proposal, Ok(agreed), late);
             late
         }),
         ("by a rejected expansion", &|p| {
             let proposal = propose_again(p);
-            p.on_isr_answered(&proposal, Err(KafkaError::IneligibleReplica), NOW);
+            p.on_isr_response(&proposal, Err(KafkaError::IneligibleReplica), NOW);
             NOW
         }),
         ("before the leader learned of the expansion", &|p| {
@@ -128,9 +128,9 @@ fn proposed_follower_counts_until_the_controller_has_decided() {
     assert!(!commits_alone(&mut p, NOW));
     remove_follower(&mut p, 1);
     let late = NOW.plus_ms(10 * peers::LAG_MS_MAX);
-    assert!(p.on_isr_answered(&proposal, Err(KafkaError::RequestTimedOut), late).1.is_empty());
+    assert!(p.on_isr_response(&proposal, Err(KafkaError::RequestTimedOut), late).1.is_empty());
     assert!(p.on_join_check(late).is_empty());
-    assert_eq!(tokens(&p.on_isr_answered(&proposal, Err(KafkaError::IneligibleReplica), late).1), [1]);
+    assert_eq!(tokens(&p.on_isr_response(&proposal, Err(KafkaError::IneligibleReplica), late).1), [1]);
 }
 
 #[test]

@@ -448,13 +448,13 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
     }
 
-    /// Takes the pending ISR proposal. Pass the controller's response to [`Partition::on_isr_answered`].
+    /// Takes the pending ISR proposal. Pass the controller's response to [`Partition::on_isr_response`].
     pub fn take_isr_proposal(&mut self) -> Option<IsrProposal> {
         self.proposal.take()
     }
 
     /// Applies the controller's response to a proposal, or the failure to get one.
-    pub fn on_isr_answered(
+    pub fn on_isr_response(
         &mut self,
         proposal: &IsrProposal,
         response: Result<AlteredPartition, KafkaError>,

@@ -71,7 +71,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         let mut wanted = self.log.lost().clone();
         self.repair.skipped.ranges().iter().for_each(|skipped| wanted.remove(skipped.clone()));
         let from = from.max(self.log.local_start_offset());
-        if self.repairs_whole_log() {
+        if self.repairs_entire_log() {
             // Copy the whole log. Patching in part of another compacted log could bring back deleted keys, or records
             // whose transaction marker has been removed here.
             return Some(from..self.log.log_end_offset())
@@ -94,7 +94,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
         let mut patch = match self.repair.patch.take().filter(|patch| self.log.takes(patch)) {
             Some(patch) => patch,
-            None if self.repairs_whole_log() => self.log.begin_full_copy(asked.fetch_offset)?,
+            None if self.repairs_entire_log() => self.log.begin_full_copy(asked.fetch_offset)?,
             None => self.log.begin_patch(asked.fetch_offset)?,
         };
         let Some(wanted) = self.next_lost(asked.fetch_offset) else { return Ok(self.continue_patch(patch)) };
@@ -112,12 +112,12 @@ impl<P, F: FetchWait> Partition<P, F> {
         // The patch did not advance, so treat the leader's batch as corrupt. Kafka sends batches unchecked, and a
         // corrupt epoch or length causes no error above.
         self.repair.patch = Some(patch);
-        self.on_leader_damaged(asked, None, now)
+        self.on_leader_corrupt(asked, None, now)
     }
 
     /// Stores `patch`, and returns whether to apply it now or to fetch more.
     fn continue_patch(&mut self, mut patch: Patch) -> Follow {
-        let next = self.next_lost(patch.next_offset()).filter(|next| self.log.has_room_in(&patch, next.start));
+        let next = self.next_lost(patch.next_offset()).filter(|next| self.log.belongs_in(&patch, next.start));
         let follow = match next {
             Some(next) => {
                 patch.skip_to(next.start);
@@ -132,7 +132,7 @@ impl<P, F: FetchWait> Partition<P, F> {
 
     /// Handles CORRUPT_MESSAGE from the leader. `lost`, if sent, is the end and the epoch of the offsets that the
     /// leader is missing ([`LogSnapshot::lost_from`](ottla_storage::log::LogSnapshot::lost_from)).
-    pub fn on_leader_damaged(
+    pub fn on_leader_corrupt(
         &mut self,
         asked: &FetchPosition,
         lost: Option<OffsetAndEpoch>,
@@ -159,7 +159,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         });
         let has_lasted = now.mono_ms.saturating_sub(since_ms) >= self.peers.lag_ms_max() / 10;
         if self.repair_offset().is_some() && (has_lasted || lost_end.is_some()) {
-            let end = lost_end.or_else(|| Some(self.next_lost(offset)?.end)).filter(|_| !self.repairs_whole_log());
+            let end = lost_end.or_else(|| Some(self.next_lost(offset)?.end)).filter(|_| !self.repairs_entire_log());
             return Ok(self.skip_repair(end.map_or(0..i64::MAX, |end| offset..end)));
         }
         let Some(OffsetAndEpoch { offset: end, epoch }) = lost.filter(|_| has_lasted) else { return Ok(Follow::Wait) };
@@ -179,7 +179,7 @@ impl<P, F: FetchWait> Partition<P, F> {
     /// Leaves `offsets` out of the repairs of this leader epoch.
     pub(super) fn skip_repair(&mut self, offsets: Range<i64>) -> Follow {
         self.repair.skipped.add(offsets);
-        match self.repair.patch.take().filter(|patch| self.log.takes(patch) && !self.repairs_whole_log()) {
+        match self.repair.patch.take().filter(|patch| self.log.takes(patch) && !self.repairs_entire_log()) {
             Some(patch) => self.continue_patch(patch),
             None => Follow::On,
         }
@@ -202,13 +202,13 @@ impl<P, F: FetchWait> Partition<P, F> {
             return Ok(false);
         }
         let fetched = replacement.fetched().clone();
-        let is_whole_log = replacement.is_whole_log();
+        let is_entire_log = replacement.is_entire_log();
         let is_replaced = self.log.apply_replacement(replacement, now)?;
         if is_replaced {
             let dir = self.log.dir();
             let label = dir.file_name().unwrap_or_default().display();
             tracing::info!("[UnifiedLog partition={label}] Repaired offsets {fetched} with the leader's records");
-            if is_whole_log {
+            if is_entire_log {
                 self.repair.copy.finish_full_copy();
                 self.repair.tail = TailCheck::Done;
             }
@@ -220,7 +220,7 @@ impl<P, F: FetchWait> Partition<P, F> {
 
     /// Returns the disk space that a copy of the whole log still needs, if the leader's log is as large as this one.
     pub fn copy_bytes_left(&self) -> u64 {
-        let is_copying = self.repairs_whole_log() && self.repair_offset().is_some();
+        let is_copying = self.repairs_entire_log() && self.repair_offset().is_some();
         let copied = self.repair.patch.as_ref().map_or(0, Patch::bytes);
         if is_copying { self.log.size().saturating_sub(copied) } else { 0 }
     }

@@ -95,7 +95,7 @@ impl Replica {
         }
         let lost = log.lost.first_from(asked.fetch_offset);
         let follow = match log.lost_from(asked.fetch_offset) {
-            Some(lost) => self.partition.on_leader_damaged(&asked, Some(lost), now)?,
+            Some(lost) => self.partition.on_leader_corrupt(&asked, Some(lost), now)?,
             None => {
                 let plan = log.read(asked.fetch_offset, bytes_max, lost.map_or(END, |lost| lost.start), true);
                 let records = plan.and_then(|plan| plan.read_all().map_err(ReadError::from))?;

@@ -191,7 +191,7 @@ impl Cluster {
             leader_recovery_state: 0,
             partition_epoch: self.partition_epoch,
         };
-        assert_eq!(self.replica(leader).on_isr_answered(&proposal, Ok(agreed), now).0, ProposalFate::Settled);
+        assert_eq!(self.replica(leader).on_isr_response(&proposal, Ok(agreed), now).0, ProposalFate::Settled);
         Some(isr)
     }
 }
@@ -283,12 +283,12 @@ fn isr_proposal_is_retried_after_a_lost_response_and_dropped_after_a_rejection()
     let now = c.now;
     let proposal = c.replica(1).take_isr_proposal().unwrap();
     assert_eq!(proposal.isr, [(1, -1), (2, 102)]);
-    let again = c.replica(1).on_isr_answered(&proposal, Err(KafkaError::NotController), now).0;
+    let again = c.replica(1).on_isr_response(&proposal, Err(KafkaError::NotController), now).0;
     assert_eq!(again, ProposalFate::Again);
     c.fetch(2);
     assert_eq!(c.replica(1).take_isr_proposal(), None, "only one proposal is in flight at a time");
-    let refused = c.replica(1).on_isr_answered(&proposal, Err(KafkaError::IneligibleReplica), now).0;
-    assert_eq!(refused, ProposalFate::Settled);
+    let rejected = c.replica(1).on_isr_response(&proposal, Err(KafkaError::IneligibleReplica), now).0;
+    assert_eq!(rejected, ProposalFate::Settled);
     c.fetch(2);
     assert!(c.replica(1).take_isr_proposal().is_some());
 }
@@ -301,7 +301,7 @@ fn a_follower_that_the_controller_has_rejected_does_not_hold_the_high_watermark_
     let (proposal, now) = (c.replica(1).take_isr_proposal().unwrap(), c.now);
     c.produce(1, &["a"]);
     assert_eq!(c.replica(1).log().high_watermark(), 0, "the follower may be in the ISR by now");
-    c.replica(1).on_isr_answered(&proposal, Err(KafkaError::IneligibleReplica), now);
+    c.replica(1).on_isr_response(&proposal, Err(KafkaError::IneligibleReplica), now);
     assert_eq!(c.replica(1).log().high_watermark(), 1);
 }
 
@@ -565,7 +565,7 @@ fn metadata_that_repeats_the_alter_partition_response_keeps_the_next_proposal() 
         leader_recovery_state: 0,
         partition_epoch: c.partition_epoch + 1,
     };
-    c.replica(1).on_isr_answered(&proposal, Ok(agreed), now);
+    c.replica(1).on_isr_response(&proposal, Ok(agreed), now);
     assert_eq!(c.replica(1).isr(), [1, 2, 3]);
     c.fetch(3);
     assert_eq!(marks(&mut c, 1), (2, 2));

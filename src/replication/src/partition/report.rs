@@ -4,7 +4,7 @@
 
 use super::{FetchWait, Partition, Role};
 use ottla_metadata::partition::{LeaderRecoveryState, NO_LEADER, PartitionRegistration};
-use ottla_storage::log::InSync;
+use ottla_storage::log::IsrMembership;
 
 pub use ottla_metadata::log_report::{EPOCHS_MAX, LogEnd, LogReport, LogReports, REPORTS_MAX};
 
@@ -18,20 +18,23 @@ pub(super) struct Membership {
     /// Whether the leader was elected without being known to have all committed records, and no follower has caught up
     /// with it since.
     pub is_leader_unclean: bool,
-    /// The ISR membership that [`Partition::note_in_sync`] has not stored yet.
-    unsaved_in_sync: Option<InSync>,
+    /// The ISR membership that [`Partition::note_isr_membership`] has not stored yet.
+    unsaved_isr_membership: Option<IsrMembership>,
 }
 
 impl<P, F: FetchWait> Partition<P, F> {
     /// Applies changed partition metadata. Call it before the replica is given its role.
     pub fn on_registration(&mut self, registration: &PartitionRegistration) {
-        self.log.forget_in_sync_after(registration.partition_epoch);
+        self.log.forget_isr_membership_after(registration.partition_epoch);
         let is_in_sync = registration.isr.contains(&self.local_id);
         let is_leader_unclean = registration.leader_recovery_state == LeaderRecoveryState::Recovering;
         let is_degraded = registration.has_leader() && registration.isr.len() < registration.replicas.len();
-        let in_sync = InSync { partition_epoch: registration.partition_epoch, end_offset: self.log.log_end_offset() };
+        let in_sync =
+            IsrMembership { partition_epoch: registration.partition_epoch, end_offset: self.log.log_end_offset() };
         self.membership = Membership {
-            unsaved_in_sync: (is_in_sync && is_degraded).then_some(in_sync).or(self.membership.unsaved_in_sync),
+            unsaved_isr_membership: (is_in_sync && is_degraded)
+                .then_some(in_sync)
+                .or(self.membership.unsaved_isr_membership),
             is_replicated: registration.replicas.len() > 1,
             is_in_sync,
             is_eligible: registration.elr.contains(&self.local_id),
@@ -39,17 +42,17 @@ impl<P, F: FetchWait> Partition<P, F> {
         };
     }
 
-    /// Whether [`Self::note_in_sync`] has anything to do.
+    /// Whether [`Self::note_isr_membership`] has anything to do.
     pub fn has_unnoted_isr(&self) -> bool {
-        self.membership.unsaved_in_sync.is_some()
+        self.membership.unsaved_isr_membership.is_some()
     }
 
     /// Stores that this replica was in the ISR while another one was not. After a crash, that proves to the controller
     /// that it need not wait for the other one. Call it with the periodic checkpoints, so that no failover waits for
     /// it.
-    pub fn note_in_sync(&mut self) {
-        if let Some(in_sync) = self.membership.unsaved_in_sync.take() {
-            self.log.note_in_sync(in_sync);
+    pub fn note_isr_membership(&mut self) {
+        if let Some(in_sync) = self.membership.unsaved_isr_membership.take() {
+            self.log.note_isr_membership(in_sync);
         }
     }
 

@@ -10,7 +10,7 @@ fn sample_of(disks: [PendingIo; 3]) -> Sample {
 }
 
 fn watchdog() -> Watchdog {
-    Watchdog::new(patience_ms(9_000))
+    Watchdog::new(stall_timeout_ms(9_000))
 }
 
 fn sample_repeatedly(watchdog: &mut Watchdog, look: &Sample, count: usize) -> Vec<Verdict> {
@@ -48,7 +48,7 @@ fn a_slow_disk_that_finishes_its_calls_does_not_hang() {
 fn stall_timeout_is_doubled_for_syncs_and_grows_with_the_session_timeout() {
     let verdicts = sample_repeatedly(&mut watchdog(), &sample_of([PROMPT, PROMPT, SYNC]), 30);
     assert_eq!(first(&verdicts, Verdict::blocks_metadata), Some(20));
-    assert_eq!([1_000, 9_000, 60_000].map(patience_ms), [5_000, 5_000, 30_000]);
+    assert_eq!([1_000, 9_000, 60_000].map(stall_timeout_ms), [5_000, 5_000, 30_000]);
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn brief_fault_closes_no_connection() {
 #[test]
 fn leader_rejects_writes_only_if_another_may_have_taken_over() {
     use KafkaError::{KafkaStorageError, NotLeaderOrFollower};
-    let well = ReplicaHealth { unfollowed_ms: Some(5_000), patience_ms: 5_000, ..ReplicaHealth::default() };
+    let well = ReplicaHealth { unfollowed_ms: Some(5_000), stall_timeout_ms: 5_000, ..ReplicaHealth::default() };
     let unfollowed = ReplicaHealth { unfollowed_ms: Some(5_001), ..well };
     let cases = [
         (unfollowed, [None, None]),
@@ -108,7 +108,7 @@ fn leader_rejects_writes_only_if_another_may_have_taken_over() {
         (ReplicaHealth { is_out_of_service: true, ..well }, [Some(KafkaStorageError); 2]),
     ];
     for (standing, expected) in cases {
-        assert_eq!([Acks::Leader, Acks::All].map(|acks| standing.refusal(acks)), expected, "{standing:?}");
+        assert_eq!([Acks::Leader, Acks::All].map(|acks| standing.rejection(acks)), expected, "{standing:?}");
     }
 }
 

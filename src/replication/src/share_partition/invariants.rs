@@ -133,7 +133,7 @@ mod tests {
         let batch = StateBatch { first_offset: i64::MIN, last_offset: i64::MAX, delivery_state: 2, delivery_count: 1 };
         for start_offset in [0, i64::MAX] {
             let mut state = ShareState { state_epoch: i32::MAX, start_offset, batches: vec![batch] };
-            assert!(state.cut_off_at(20));
+            assert!(state.truncate_at(20));
             assert_eq!(state.as_update(0).delivery_complete_count, i32::MAX);
             assert_eq!(SharePartition::load(&state, i32::MAX, &SETTINGS).next_offset(&SETTINGS), Some(20));
         }

@@ -137,7 +137,7 @@ impl ShareSessions {
     }
 
     /// Whether the response to an incremental ShareFetch must include a partition that was read.
-    pub fn tells(&mut self, key: &MemberKey, id: PartitionId, has_records: bool, has_error: bool) -> bool {
+    pub fn must_include(&mut self, key: &MemberKey, id: PartitionId, has_records: bool, has_error: bool) -> bool {
         let must = self.sessions.get_mut(key).and_then(|session| session.partitions.get_mut(&id));
         must.is_some_and(|must| std::mem::replace(must, has_error)) || has_records || has_error
     }

@@ -193,8 +193,8 @@ impl<'a> Pair<'a, '_> {
     }
 
     fn negation(&mut self) -> Result<(), Invalid> {
-        let Some(refused) = self.reader.not else { return Ok(()) };
-        let nodes = self.readers.flatten([refused], self.work)?.into();
+        let Some(rejected) = self.reader.not else { return Ok(()) };
+        let nodes = self.readers.flatten([rejected], self.work)?.into();
         let writer = Writer { nodes, ..self.goal.writer };
         // `NOTHING` covers the case in which the reader's `not` excludes none of the writer's values.
         let written: Vec<Id> = self.writer.iter().filter_map(|node| node.not).chain([NOTHING]).collect();

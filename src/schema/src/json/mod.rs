@@ -118,7 +118,7 @@ impl Language for Schema {
 impl Schema {
     /// Like [`Language::decode`], for a part of the record or with a lower limit.
     pub fn decode_to(&self, payload: &[u8], extent: Extent) -> Result<DecodedText, Invalid> {
-        let bytes_max = if let Extent::Whole(bytes) = extent { bytes } else { DECODED_BYTES_MAX };
+        let bytes_max = if let Extent::Complete(bytes) = extent { bytes } else { DECODED_BYTES_MAX };
         if payload.len() > bytes_max {
             return Err(Invalid(format!("the record has more than {bytes_max} bytes")));
         }

@@ -35,7 +35,7 @@ fn decoding_stops_at_the_size_that_is_shown() {
     let start = nulls().decode_to(MANY_ITEMS, Extent::Start(100)).unwrap().text;
     assert!(start.starts_with("[null,null,") && (101..110).contains(&start.len()), "{start}");
     assert_eq!(nulls().decode_to(b"\x04\x00", Extent::Start(100)).unwrap().text, "[null,null]");
-    assert!(nulls().decode_to(MANY_ITEMS, Extent::Whole(100)).unwrap_err().0.contains("more than 100 bytes"));
+    assert!(nulls().decode_to(MANY_ITEMS, Extent::Complete(100)).unwrap_err().0.contains("more than 100 bytes"));
 
     let (schema, record) = long_names();
     let start = schema.decode_to(&record, protobuf::Style::Defaults, Extent::Start(100)).unwrap().text;
@@ -43,7 +43,7 @@ fn decoding_stops_at_the_size_that_is_shown() {
 
     let any = json::Schema::parse("{}", &[]).unwrap();
     assert_eq!(any.decode_to(b" [1,2,3]", Extent::Start(4)).unwrap().text, "[1,2");
-    assert!(any.decode_to(b"[1,2,3]", Extent::Whole(4)).is_err());
+    assert!(any.decode_to(b"[1,2,3]", Extent::Complete(4)).is_err());
 }
 
 #[test]

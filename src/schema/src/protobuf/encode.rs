@@ -53,8 +53,8 @@ pub fn find<'a>(pool: &'a Pool, name: Option<&str>) -> Result<(Vec<usize>, &'a M
         let first = first.ok_or_else(|| Invalid("the schema has no message".into()))?;
         return Ok((vec![0], &pool.messages[*first]));
     };
-    let lacking = || Invalid(format!("the schema has no message `{name:.200}`"));
-    let wanted = pool.message(name).or_else(|| pool.message(&joined(&pool.file.package, name))).ok_or_else(lacking)?;
+    let missing = || Invalid(format!("the schema has no message `{name:.200}`"));
+    let wanted = pool.message(name).or_else(|| pool.message(&joined(&pool.file.package, name))).ok_or_else(missing)?;
     let encloses_wanted = |&position: &usize| {
         let rest = wanted.name.strip_prefix(&pool.messages[position].name);
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
@@ -64,7 +64,7 @@ pub fn find<'a>(pool: &'a Pool, name: Option<&str>) -> Result<(Vec<usize>, &'a M
     loop {
         // Java's client does not count the entries of `map<…>` fields.
         let mut blocks = among.iter().filter(|&&position| !pool.messages[position].is_implied_entry).enumerate();
-        let (index, &position) = blocks.find(|&(_, position)| encloses_wanted(position)).ok_or_else(lacking)?;
+        let (index, &position) = blocks.find(|&(_, position)| encloses_wanted(position)).ok_or_else(missing)?;
         indexes.push(index);
         let message = &pool.messages[position];
         if message.name == wanted.name {

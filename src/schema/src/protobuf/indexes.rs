@@ -98,20 +98,20 @@ pub fn messages<'a>(pool: &'a Pool, payload: &mut &[u8]) -> Result<Vec<&'a Messa
         Ok(Ok(number)) => Ok(number),
         _ => Err(Invalid("the record does not begin with the indexes of its message".into())),
     };
-    let lacking = |index: usize, among: &[usize]| {
+    let missing = |index: usize, among: &[usize]| {
         Invalid(format!("the record names message {index}, where the schema has {}", among.len()))
     };
     let count = next()?;
     let index = if count == 0 { 0 } else { next()? };
     let mut candidates = bounded(candidates_at(pool, &pool.file.messages, index))?;
     if candidates.is_empty() {
-        return Err(lacking(index, &pool.file.messages));
+        return Err(missing(index, &pool.file.messages));
     }
     for _ in 1..count {
         let index = next()?;
         let inner = Vec::from_iter(candidates.iter().flat_map(|outer| candidates_at(pool, &outer.nested, index)));
         if inner.is_empty() {
-            return Err(lacking(index, &candidates[0].nested));
+            return Err(missing(index, &candidates[0].nested));
         }
         candidates = bounded(inner)?;
     }

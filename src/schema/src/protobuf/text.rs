@@ -21,7 +21,7 @@ pub fn parse(text: &str) -> Result<FileDescriptorProto, Invalid> {
 
 fn parse_strictly(text: &str) -> Result<FileDescriptorProto, Invalid> {
     check_limits(text)?;
-    let text = &with_whole_ranges(text);
+    let text = &with_complete_ranges(text);
     // Confluent's registry gives this name to a schema's own file.
     let mut file = protox_parse::parse("default", text).map_err(|error| {
         let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or(text);
@@ -33,7 +33,7 @@ fn parse_strictly(text: &str) -> Result<FileDescriptorProto, Invalid> {
 }
 
 /// Writes `extensions 5` as `extensions 5 to 5`, because the parser accepts options only after a whole range.
-fn with_whole_ranges(text: &str) -> String {
+fn with_complete_ranges(text: &str) -> String {
     let mut whole = String::new();
     let mut copied = 0;
     let mut is_in_ranges = false;

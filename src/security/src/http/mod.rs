@@ -48,7 +48,7 @@ opaque!(Client);
 
 /// A response with its complete body.
 #[derive(Debug)]
-pub struct Answer {
+pub struct CompleteResponse {
     pub status: StatusCode,
     pub body: Vec<u8>,
 }
@@ -94,7 +94,12 @@ impl Client {
     }
 
     /// Sends a request and reads its response, whatever the status. `time_max` covers both, and the server's pause.
-    pub async fn call(&self, mut request: Request, bytes_max: usize, time_max: Duration) -> Result<Answer, Failure> {
+    pub async fn call(
+        &self,
+        mut request: Request,
+        bytes_max: usize,
+        time_max: Duration,
+    ) -> Result<CompleteResponse, Failure> {
         *request.timeout_mut() = Some(self.wait_for_server(request.url(), time_max).await?);
         let failure = |error: reqwest::Error| match error.is_timeout() && !error.is_connect() {
             true => Failure { why: format!("it does not respond within {time_max:?}"), is_final: false },
@@ -120,7 +125,7 @@ impl Client {
                 Err(error) => return Err(failure(error)),
             }
         }
-        Ok(Answer { status: response.status(), body })
+        Ok(CompleteResponse { status: response.status(), body })
     }
 
     /// As [`Client::call`], but blocks.
@@ -129,9 +134,9 @@ impl Client {
         request: Request,
         bytes_max: usize,
         time_max: Duration,
-    ) -> Result<Answer, Failure> {
-        let answer = self.block_on(self.call(request, bytes_max, time_max));
-        answer.map_err(|error| Failure { why: error.to_string(), is_final: false })?
+    ) -> Result<CompleteResponse, Failure> {
+        let response = self.block_on(self.call(request, bytes_max, time_max));
+        response.map_err(|error| Failure { why: error.to_string(), is_final: false })?
     }
 
     /// Runs requests of this client on a thread and a runtime of their own, because the caller may be inside a runtime
@@ -139,11 +144,11 @@ impl Client {
     pub fn block_on<T: Send>(&self, requests: impl Future<Output = T> + Send) -> io::Result<T> {
         let call = || -> io::Result<_> {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build()?;
-            let answer = runtime.block_on(requests);
+            let response = runtime.block_on(requests);
             self.forget_connections();
             // Do not wait for a DNS lookup that still hangs.
             runtime.shutdown_background();
-            Ok(answer)
+            Ok(response)
         };
         std::thread::scope(|scope| {
             let thread = std::thread::Builder::new().name("provider".into()).spawn_scoped(scope, call)?;

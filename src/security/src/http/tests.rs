@@ -12,7 +12,7 @@ fn proxies(variables: &[(&str, &str)]) -> Proxies {
 }
 
 /// Serves one request. Returns its own address, and a thread that returns the head of the request.
-fn server(answer: &'static str) -> (String, JoinHandle<String>) {
+fn server(response: &'static str) -> (String, JoinHandle<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let serve = move || {
@@ -21,13 +21,13 @@ fn server(answer: &'static str) -> (String, JoinHandle<String>) {
         while !head.ends_with("\r\n\r\n") {
             assert!(stream.read_line(&mut head).unwrap() > 0);
         }
-        stream.get_mut().write_all(answer.as_bytes()).unwrap();
+        stream.get_mut().write_all(response.as_bytes()).unwrap();
         head
     };
     (address, std::thread::spawn(serve))
 }
 
-async fn get(url: &str, variables: &[(&str, &str)]) -> Result<Answer, Failure> {
+async fn get(url: &str, variables: &[(&str, &str)]) -> Result<CompleteResponse, Failure> {
     let client = Client::new(Keys::new(Default::default(), JavaOptions::default()), proxies(variables));
     client.call(Request::new(Method::GET, url.parse().unwrap()), 4, Duration::from_secs(600)).await
 }
@@ -74,8 +74,8 @@ fn the_variables_choose_a_proxy_except_for_loopback_and_instance_metadata() {
 #[tokio::test]
 async fn a_request_goes_through_the_proxy_with_its_login() {
     let (address, proxy) = server("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok");
-    let answer = get("http://store.invalid/a", &[("HTTP_PROXY", &format!("http://a:b@{address}"))]).await;
-    assert_eq!(answer.unwrap().body, b"ok");
+    let response = get("http://store.invalid/a", &[("HTTP_PROXY", &format!("http://a:b@{address}"))]).await;
+    assert_eq!(response.unwrap().body, b"ok");
     let head = proxy.join().unwrap();
     assert!(head.starts_with("GET http://store.invalid/a ") && head.contains("authorization: Basic YTpi"), "{head}");
 

@@ -14,7 +14,7 @@
 mod tests;
 
 use crate::http::header::{ACCEPT, AUTHORIZATION, HeaderValue};
-use crate::http::{Answer, Client, Failure, Method, Pauses, Proxies, Request, Url};
+use crate::http::{Client, CompleteResponse, Failure, Method, Pauses, Proxies, Request, Url};
 use crate::{JavaOptions, Keys, Result};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -55,9 +55,9 @@ static PAUSES: LazyLock<Arc<Pauses>> = LazyLock::new(Arc::default);
 
 /// The retry policy for an unavailable API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Patience {
+pub enum RetryPolicy {
     /// At startup, retry for up to 30 s in total.
-    Start,
+    Startup,
     /// Try once, for up to 10 s in total. A running node has other work, and retries later.
     Running,
 }
@@ -67,7 +67,7 @@ pub enum Patience {
 pub struct Kubernetes<'a> {
     places: &'a dyn Places,
     java: &'a JavaOptions,
-    patience: Patience,
+    retry_policy: RetryPolicy,
     server: OnceCell<Result<ApiServer>>,
     fetched: RefCell<BTreeMap<Object, Result<ObjectData>>>,
 }
@@ -90,8 +90,8 @@ struct ApiServer {
 }
 
 impl<'a> Kubernetes<'a> {
-    pub fn new(places: &'a dyn Places, java: &'a JavaOptions, patience: Patience) -> Kubernetes<'a> {
-        Kubernetes { places, java, patience, server: OnceCell::new(), fetched: RefCell::default() }
+    pub fn new(places: &'a dyn Places, java: &'a JavaOptions, retry_policy: RetryPolicy) -> Kubernetes<'a> {
+        Kubernetes { places, java, retry_policy, server: OnceCell::new(), fetched: RefCell::default() }
     }
 
     /// The values of a Secret, decoded. `path` is `NAMESPACE/NAME`, or `NAME` in the pod's own namespace.
@@ -151,9 +151,9 @@ impl<'a> Kubernetes<'a> {
         keys.get("ssl.truststore.location").ok_or(ConfigError("KUBERNETES_CERTS_CA_FILE is blank".into()))?;
         let client = Client::with_pauses(keys, Proxies::new(|_| None), Arc::clone(&PAUSES));
         client.load_tls()?;
-        let time_max = match self.patience {
-            Patience::Start => Duration::from_secs(30),
-            Patience::Running => REQUEST_TIME_MAX,
+        let time_max = match self.retry_policy {
+            RetryPolicy::Startup => Duration::from_secs(30),
+            RetryPolicy::Running => REQUEST_TIME_MAX,
         };
         let token_file = self.file("kubernetes.auth.serviceAccount.token", "token");
         Ok(ApiServer { client, url, token_file, deadline: Instant::now() + time_max })
@@ -187,7 +187,10 @@ impl<'a> Kubernetes<'a> {
                 Err(failure) => failure,
             };
             let why = format!("{}: {failure}", server.url.origin().ascii_serialization());
-            if failure.is_final || self.patience == Patience::Running || Instant::now() + 2 * pause >= server.deadline {
+            if failure.is_final
+                || self.retry_policy == RetryPolicy::Running
+                || Instant::now() + 2 * pause >= server.deadline
+            {
                 return Err(object.failed(why));
             }
             if pause == PAUSE_MIN {
@@ -241,7 +244,7 @@ impl Places for Kubernetes<'_> {
 
 impl ApiServer {
     /// Requests an object. A transient status (429 or 5xx) is returned as a retriable failure.
-    fn get(&self, object: &Object) -> std::result::Result<Answer, Failure> {
+    fn get(&self, object: &Object) -> std::result::Result<CompleteResponse, Failure> {
         let unusable = |why: &str| Failure { why: format!("the token in {} {why}", self.token_file), is_final: true };
         let token = text_of(&self.token_file).map_err(|error| unusable(&format!("cannot be read: {error}")))?;
         let mut login = HeaderValue::from_str(&format!("Bearer {token}")).map_err(|_| unusable("is malformed"))?;

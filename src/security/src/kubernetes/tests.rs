@@ -31,10 +31,10 @@ impl Pod {
     fn at(
         host: IpAddr,
         certified: IpAddr,
-        answer: impl FnMut(&str) -> (&'static str, String) + Send + 'static,
+        response: impl FnMut(&str) -> (&'static str, String) + Send + 'static,
     ) -> io::Result<Pod> {
         let (authority, tls) = server_at(certified);
-        let server = Mock::new(host, Some(tls), answer)?;
+        let server = Mock::new(host, Some(tls), response)?;
         let mut pod = Pod { server, files: tempfile::tempdir()?, environment: Vec::new() };
         pod.set("KUBERNETES_SERVICE_HOST", &host.to_string());
         pod.set("KUBERNETES_SERVICE_PORT", &pod.server.address.port().to_string());
@@ -54,14 +54,14 @@ impl Pod {
         self.set(variable, path.to_str().unwrap());
     }
 
-    fn with<T>(&self, patience: Patience, read: impl FnOnce(&Kubernetes<'_>) -> T) -> T {
+    fn with<T>(&self, retry_policy: RetryPolicy, read: impl FnOnce(&Kubernetes<'_>) -> T) -> T {
         let machine = Machine(&self.environment);
-        read(&Kubernetes::new(&machine, &JavaOptions::of(|name| machine.variable(name)), patience))
+        read(&Kubernetes::new(&machine, &JavaOptions::of(|name| machine.variable(name)), retry_policy))
     }
 
     fn resolved(&self, value: &str) -> std::result::Result<String, String> {
         let mut settings = Settings::from_pairs(DECLARED.into_iter().chain([("a.key", value)]));
-        self.with(Patience::Start, |places| providers::resolve(&mut settings, places)).map_err(|error| error.0)?;
+        self.with(RetryPolicy::Startup, |places| providers::resolve(&mut settings, places)).map_err(|error| error.0)?;
         Ok(settings.get("a.key").unwrap().value.clone())
     }
 }
@@ -143,18 +143,18 @@ fn a_server_that_is_not_verified_gets_no_token() {
 fn startup_retries_with_the_newest_token_but_a_running_node_does_not() {
     let token_file = tempfile::NamedTempFile::new().unwrap();
     let path = token_file.path().to_owned();
-    let answer = move |request: &str| match request.contains("Bearer second") {
+    let response = move |request: &str| match request.contains("Bearer second") {
         true => objects(request),
         false => {
             std::fs::write(&path, "second").unwrap();
             ("503 Service Unavailable", String::new())
         }
     };
-    let mut pod = Pod::at(LOOPBACK, LOOPBACK, answer).unwrap();
+    let mut pod = Pod::at(LOOPBACK, LOOPBACK, response).unwrap();
     pod.set("KAFKA_OPTS", &format!("-Dkubernetes.auth.serviceAccount.token={}", token_file.path().display()));
-    for (patience, is_found, requests) in [(Patience::Running, false, 1), (Patience::Start, true, 3)] {
+    for (retry_policy, is_found, requests) in [(RetryPolicy::Running, false, 1), (RetryPolicy::Startup, true, 3)] {
         std::fs::write(&token_file, "first").unwrap();
-        assert_eq!(pod.with(patience, |places| places.secret("tls")).is_ok(), is_found);
+        assert_eq!(pod.with(retry_policy, |places| places.secret("tls")).is_ok(), is_found);
         assert_eq!(pod.server.requests().len(), requests);
     }
 }
@@ -162,12 +162,12 @@ fn startup_retries_with_the_newest_token_but_a_running_node_does_not() {
 #[test]
 fn retry_after_applies_to_the_next_evaluation_too() {
     let mut limited = 0..1;
-    let answer = move |request: &str| match limited.next() {
+    let response = move |request: &str| match limited.next() {
         Some(_) => ("429 Too Many Requests\r\nretry-after: 1", String::new()),
         None => objects(request),
     };
-    let (pod, begun) = (Pod::at(LOOPBACK, LOOPBACK, answer).unwrap(), Instant::now());
-    let found = [(); 2].map(|()| pod.with(Patience::Running, |places| places.secret("tls")).is_ok());
+    let (pod, begun) = (Pod::at(LOOPBACK, LOOPBACK, response).unwrap(), Instant::now());
+    let found = [(); 2].map(|()| pod.with(RetryPolicy::Running, |places| places.secret("tls")).is_ok());
     assert_eq!(found, [false, true]);
     assert!(begun.elapsed() >= Duration::from_secs(1));
 }
@@ -176,7 +176,7 @@ fn retry_after_applies_to_the_next_evaluation_too() {
 fn a_service_may_have_an_address_of_ipv6() {
     let mut pod = Pod::new();
     pod.set("KUBERNETES_SERVICE_HOST", "::1");
-    let url = pod.with(Patience::Start, |places| places.url()).unwrap();
+    let url = pod.with(RetryPolicy::Startup, |places| places.url()).unwrap();
     assert_eq!(url.as_str(), format!("https://[::1]:{}/", pod.server.address.port()));
     // A container may have no IPv6.
     if let Ok(pod) = Pod::at(Ipv6Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into(), objects) {
@@ -191,7 +191,7 @@ fn a_dynamic_value_needs_a_provider_that_the_node_declares_or_allows() {
     let resolved = |file, automatic| {
         let mut value = "${secrets:tls:a.key}".to_owned();
         let read = |places: &Kubernetes<'_>| providers::resolve_dynamic(&mut value, file, &declared, automatic, places);
-        pod.with(Patience::Start, read).map(|_| value)
+        pod.with(RetryPolicy::Startup, read).map(|_| value)
     };
     assert!(resolved(&none, None).unwrap_err().0.contains("is not allowed"));
     assert_eq!(pod.server.requests(), [""; 0]);

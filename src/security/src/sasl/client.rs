@@ -162,7 +162,7 @@ fn check_login_handler(keys: &Keys) -> Result<()> {
 impl Attempt {
     /// Records that the server has rejected the last message. Returns whether a retry may succeed, because a ticket
     /// from before a rotation of the server's key is being replaced.
-    pub fn refused(&self) -> bool {
+    pub fn rejected(&self) -> bool {
         matches!(&self.state, State::Kerberos(attempt) if attempt.rejected())
     }
 

@@ -3,7 +3,7 @@
 //! Unlike Kafka's, a listener does not log in at the KDC, whatever `isInitiator` says. So it starts while the KDC is
 //! down.
 
-use super::server::{Identity, Refusal, Step};
+use super::server::{Identity, LoginFailure, Step};
 use crate::jaas::Module;
 use crate::kerberos::acceptor::{self, Acceptor, Service};
 use crate::kerberos::config::Config;
@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-const RULES_KEY: &str = "sasl.kerberos.principal.to.local.rules";
+const RULES_SETTING: &str = "sasl.kerberos.principal.to.local.rules";
 const LOGGER: &str = "org.apache.kafka.common.security.authenticator.SaslServerCallbackHandler";
 /// The maximum number of a keytab's principals that an error lists.
 const NAMES_MAX: usize = 10;
@@ -89,7 +89,7 @@ impl Listener {
         self.keytab.refresh()
     }
 
-    pub fn step(&self, login: &mut Login, token: &[u8], wall_ms: i64) -> std::result::Result<Step, Refusal> {
+    pub fn step(&self, login: &mut Login, token: &[u8], wall_ms: i64) -> std::result::Result<Step, LoginFailure> {
         let keytab = self.keytab.current();
         let service = Service {
             name: login.service.get_or_insert_with(|| self.own.principal_for(token, &keytab)),
@@ -102,12 +102,12 @@ impl Listener {
             Ok(acceptor::Step::Challenge(challenge)) => Ok(Step::Challenge(challenge)),
             // As in Kafka, a session does not end with its ticket.
             Ok(acceptor::Step::Done(principal)) => {
-                let user = self.rules.user_of(&principal).map_err(|error| Refusal::NoUser(error.to_string()))?;
+                let user = self.rules.user_of(&principal).map_err(|error| LoginFailure::NoUser(error.to_string()))?;
                 tracing::info!(target: LOGGER, "Successfully authenticated client: authenticationID={principal}; user={user:?}.");
                 Ok(Step::Done(Vec::new(), Identity::of(&user)))
             }
-            Err(rejection) if rejection.is_retriable => Err(Refusal::Retriable(rejection.why)),
-            Err(rejection) => Err(Refusal::Logged(rejection.why)),
+            Err(rejection) if rejection.is_retriable => Err(LoginFailure::Retriable(rejection.why)),
+            Err(rejection) => Err(LoginFailure::Logged(rejection.why)),
         }
     }
 }
@@ -116,19 +116,19 @@ impl Listener {
 /// would change the user names of a migrated cluster.
 fn rules(of_mechanism: &Keys, config: &Config) -> Result<Rules> {
     let keys = of_mechanism.without_mechanism();
-    let (ignored, read) = (of_mechanism.name(RULES_KEY), keys.own_name(RULES_KEY));
-    if of_mechanism.get(RULES_KEY) != keys.get(RULES_KEY) {
+    let (ignored, read) = (of_mechanism.name(RULES_SETTING), keys.own_name(RULES_SETTING));
+    if of_mechanism.get(RULES_SETTING) != keys.get(RULES_SETTING) {
         tracing::warn!(
             target: "kafka.server.KafkaConfig",
             "{ignored} has no effect, as in Kafka: the rules are not read under a mechanism's prefix. Set {read} \
              instead."
         );
     }
-    let rules = Rules::parse(&keys.list(RULES_KEY), config.default_realm());
-    let rules = rules.map_err(|why| keys.invalid(RULES_KEY, why))?;
+    let rules = Rules::parse(&keys.list(RULES_SETTING), config.default_realm());
+    let rules = rules.map_err(|why| keys.invalid(RULES_SETTING, why))?;
     if rules.is_default_realm_missing() {
         let why = format!("it accepts the users of the default realm, and {} has no default_realm", config.source());
-        return Err(keys.invalid(RULES_KEY, why));
+        return Err(keys.invalid(RULES_SETTING, why));
     }
     Ok(rules)
 }
@@ -226,7 +226,7 @@ mod tests {
         Mint::new(client, service, EncryptionType::Aes128Sha1, NOW_MS)
     }
 
-    fn log_in(server: &Server, mint: &Mint) -> std::result::Result<Identity, Refusal> {
+    fn log_in(server: &Server, mint: &Mint) -> std::result::Result<Identity, LoginFailure> {
         let mut exchange = server.begin("GSSAPI").unwrap();
         assert!(matches!(exchange.step(&mint.first_token(), &Known, NOW_MS)?, Step::Challenge(_)));
         let Step::Done(_, identity) = exchange.step(&mint.last_token(), &Known, NOW_MS)? else { panic!() };
@@ -240,7 +240,7 @@ mod tests {
         let server = Server::new(&Files::new(&alice.keytab()).keys(OWN, &[])).unwrap();
         assert_eq!(log_in(&server, &alice), Ok(Identity::of("alice")));
         let stranger = log_in(&server, &mint("alice@OTHER", "kafka/host@R"));
-        assert!(matches!(stranger, Err(Refusal::NoUser(why)) if why.starts_with("No rules apply to alice@OTHER")));
+        assert!(matches!(stranger, Err(LoginFailure::NoUser(why)) if why.starts_with("No rules apply to alice@OTHER")));
         assert!(!server.has_passwords() && !server.has_password("alice", "", &Known));
     }
 
@@ -249,7 +249,7 @@ mod tests {
         let stranger = mint("alice@OTHER", "kafka/host@R");
         let files = Files::new(&stranger.keytab());
         let is_accepted = ["listener.name.x", "listener.name.x.gssapi"].map(|prefix| {
-            let keys = files.keys(OWN, &[(&format!("{prefix}.{RULES_KEY}"), "RULE:[1:$1]")]);
+            let keys = files.keys(OWN, &[(&format!("{prefix}.{RULES_SETTING}"), "RULE:[1:$1]")]);
             log_in(&Server::new(&keys).unwrap(), &stranger).is_ok()
         });
         assert_eq!(is_accepted, [true, false]);
@@ -261,7 +261,7 @@ mod tests {
         let (files, replays) = (Files::new(&alice.keytab()), Replays::default());
         let logins =
             [(); 2].map(|()| log_in(&Server::new(&files.keys(OWN, &[]).with_replays(&replays)).unwrap(), &alice));
-        assert!(matches!(&logins, [Ok(_), Err(Refusal::Logged(why))] if why.contains("replay")), "{logins:?}");
+        assert!(matches!(&logins, [Ok(_), Err(LoginFailure::Logged(why))] if why.contains("replay")), "{logins:?}");
     }
 
     #[test]
@@ -297,7 +297,7 @@ mod tests {
             "no AES key for kafka@R; the file has keys for [kafka/host@R]",
         );
         assert_rejected("principal=kafka", &[], "storeKey=true");
-        assert_rejected(OWN, &[(RULES_KEY, "RULE:[1:$1]((a))")], "Invalid rule");
+        assert_rejected(OWN, &[(RULES_SETTING, "RULE:[1:$1]((a))")], "Invalid rule");
         assert_rejected(OWN, &[("sasl.server.callback.handler.class", "com.example.Own")], "cannot load");
         files.write("krb5.conf", b"");
         assert_rejected("storeKey=true principal=\"kafka/host@R\"", &[], "has no default_realm");

@@ -25,7 +25,7 @@ pub use client::{Attempt, Client};
 pub use grant::Grant;
 pub use gssapi::{BEFORE_CONTENTS, Replays};
 pub use scram::Credential;
-pub use server::{Accounts, Exchange, Identity, Refusal, Server, Step, Token};
+pub use server::{Accounts, Exchange, Identity, LoginFailure, Server, Step, Token};
 pub use strimzi::{Inquiry, PRINCIPAL_BUILDER as STRIMZI_PRINCIPAL_BUILDER};
 pub use tokens::Tokens;
 

@@ -4,7 +4,7 @@
 //! redirect is followed.
 
 use crate::http::header::{ACCEPT, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
-use crate::http::{self, Answer, Client, Failure, Method, Proxies};
+use crate::http::{self, Client, CompleteResponse, Failure, Method, Proxies};
 use crate::jaas::Module;
 use crate::{Keys, Result};
 use serde_json::Value;
@@ -81,7 +81,7 @@ pub fn is_allowed(keys: &Keys, url: &str) -> bool {
 }
 
 /// Returns the body of a successful response, or an error for any other status.
-pub fn body(Answer { status, body }: Answer) -> std::result::Result<Vec<u8>, Failure> {
+pub fn body(CompleteResponse { status, body }: CompleteResponse) -> std::result::Result<Vec<u8>, Failure> {
     match status.as_u16() {
         200..300 => Ok(body),
         status => Err(Failure {

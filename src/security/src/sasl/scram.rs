@@ -2,7 +2,7 @@
 //!
 //! A user that does not exist gets a challenge like any other, and fails where a wrong password does.
 
-use super::server::{Accounts, Identity, OTHER_USER, Refusal, Step};
+use super::server::{Accounts, Identity, LoginFailure, OTHER_USER, Step};
 use crate::is_equal;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -83,7 +83,7 @@ pub fn challenge(
     first: &str,
     accounts: &dyn Accounts,
     secret: &[u8],
-) -> Result<(String, Challenged), Refusal> {
+) -> Result<(String, Challenged), LoginFailure> {
     let read = || {
         // The flags `y` and `p` concern channel binding, which is not supported.
         let (authorization_id, bare) =
@@ -100,9 +100,9 @@ pub fn challenge(
             attributes.any(|extension| extension.eq_ignore_ascii_case("tokenauth=true")),
         ))
     };
-    let (authorization_id, bare, name, client_nonce, is_token) = read().ok_or(Refusal::InvalidCredentials)?;
+    let (authorization_id, bare, name, client_nonce, is_token) = read().ok_or(LoginFailure::InvalidCredentials)?;
     if authorization_id.is_some_and(|wanted| wanted != name) {
-        return Err(Refusal::failed(OTHER_USER));
+        return Err(LoginFailure::failed(OTHER_USER));
     }
     let fake = (letters(&hash.hmac(secret, &[name.as_bytes()])[..25]).into_bytes(), ScramMechanism::MIN_ITERATIONS);
     let (salt, iterations) =
@@ -115,7 +115,7 @@ pub fn challenge(
 
 impl Challenged {
     /// Verifies the client-final message. The credential is looked up again, since it may have been deleted meanwhile.
-    pub fn finish(self, last: &str, accounts: &dyn Accounts, strictness: Strictness) -> Result<Step, Refusal> {
+    pub fn finish(self, last: &str, accounts: &dyn Accounts, strictness: Strictness) -> Result<Step, LoginFailure> {
         let Challenged { hash, name, is_token, client_nonce, nonce, transcript } = self;
         let read = || {
             let (without_proof, proof) = last.rsplit_once(",p=")?;
@@ -125,10 +125,10 @@ impl Challenged {
             let is_ours = given == nonce || given.strip_prefix(&client_nonce) == Some(&nonce);
             Some((without_proof, given, STANDARD.decode(proof).ok().filter(|_| is_ours)?))
         };
-        let (without_proof, given, proof) = read().ok_or(Refusal::InvalidCredentials)?;
+        let (without_proof, given, proof) = read().ok_or(LoginFailure::InvalidCredentials)?;
         if given != nonce && !strictness.allows(Leniency::ScramNonce) && !strictness.is_before(4, 0) {
             let why = "the client repeats its nonce, which Kafka 4 rejects (--strict). Upgrade librdkafka to 2.6.1";
-            return Err(Refusal::Logged(why.to_owned()));
+            return Err(LoginFailure::Logged(why.to_owned()));
         }
         let (credential, identity) = find(hash, &name, is_token, accounts).unzip();
         let Credential { stored_key, server_key, iterations, .. } = credential.unwrap_or_default();
@@ -137,7 +137,7 @@ impl Challenged {
         let is_proven = is_equal(&hash.hash(&xor(&proof, &signature)), &stored_key) && proof.len() == signature.len();
         let identity = identity
             .filter(|_| is_proven && iterations >= ScramMechanism::MIN_ITERATIONS)
-            .ok_or(Refusal::InvalidCredentials)?;
+            .ok_or(LoginFailure::InvalidCredentials)?;
         Ok(Step::Done(format!("v={}", STANDARD.encode(sign(&server_key))).into(), identity))
     }
 }

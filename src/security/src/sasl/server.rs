@@ -49,12 +49,12 @@ pub enum Step {
 
 /// Why a login has failed.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum LoginFailure {
     /// The client gets only a generic error.
     InvalidCredentials,
     /// This message is sent to the client.
-    Told(String),
-    /// The client gets the same error as for [`Refusal::InvalidCredentials`], and this reason is logged.
+    Reported(String),
+    /// The client gets the same error as for [`LoginFailure::InvalidCredentials`], and this reason is logged.
     Logged(String),
     /// The connection is closed without a response, so that the client retries. This reason is logged.
     Retriable(String),
@@ -62,9 +62,9 @@ pub enum Refusal {
     NoUser(String),
 }
 
-impl Refusal {
-    pub(super) fn failed(why: &str) -> Refusal {
-        Refusal::Told(format!("Authentication failed: {why}"))
+impl LoginFailure {
+    pub(super) fn failed(why: &str) -> LoginFailure {
+        LoginFailure::Reported(format!("Authentication failed: {why}"))
     }
 }
 
@@ -309,9 +309,9 @@ impl Exchange {
         message: &[u8],
         accounts: &dyn Accounts,
         wall_ms: i64,
-    ) -> std::result::Result<Step, Refusal> {
+    ) -> std::result::Result<Step, LoginFailure> {
         let bytes = message;
-        let message = std::str::from_utf8(bytes).map_err(|_| Refusal::InvalidCredentials);
+        let message = std::str::from_utf8(bytes).map_err(|_| LoginFailure::InvalidCredentials);
         let state = std::mem::replace(&mut self.state, State::Finished);
         if let Ok(text) = message
             && !self.enabled.strictness.allows(Leniency::SaslSyntax)
@@ -327,7 +327,8 @@ impl Exchange {
             }
             (State::Scram(state), _) => state.finish(message?, accounts, self.enabled.strictness),
             (State::First, Check::Tokens(validator)) => {
-                let (authorization_id, token) = oauthbearer::read_first(message?).ok_or(Refusal::InvalidCredentials)?;
+                let (authorization_id, token) =
+                    oauthbearer::read_first(message?).ok_or(LoginFailure::InvalidCredentials)?;
                 match validator.validate(token, wall_ms) {
                     Ok(identity) => check_authorization_id(identity, authorization_id),
                     Err(status) => {
@@ -340,7 +341,7 @@ impl Exchange {
             (State::Introspecting(reply), Check::Strimzi(validator)) => {
                 by_strimzi(validator, message?, Some(&reply), wall_ms)
             }
-            (State::Rejected(status), _) => Err(Refusal::Told(status)),
+            (State::Rejected(status), _) => Err(LoginFailure::Reported(status)),
             (State::Gssapi(mut login), Check::Tickets(listener)) => {
                 let step = listener.step(&mut login, bytes, wall_ms)?;
                 if matches!(step, Step::Challenge(_)) {
@@ -349,20 +350,20 @@ impl Exchange {
                 Ok(step)
             }
             (State::Finished | State::Introspecting(_) | State::Gssapi(_), _) | (State::First, Check::Tickets(_)) => {
-                Err(Refusal::InvalidCredentials)
+                Err(LoginFailure::InvalidCredentials)
             }
         }
     }
 }
 
-fn check_syntax(mechanism: Mechanism, state: &State, message: &str) -> std::result::Result<(), Refusal> {
+fn check_syntax(mechanism: Mechanism, state: &State, message: &str) -> std::result::Result<(), LoginFailure> {
     let checked = match (mechanism, state) {
         (Mechanism::Scram(_), State::First) => syntax::scram_first(message),
         (_, State::Scram(_)) => syntax::scram_final(message),
         (Mechanism::OAuthBearer, State::First | State::Introspecting(_)) => syntax::oauthbearer_first(message),
         _ => Ok(()),
     };
-    checked.map_err(|rule| Refusal::Logged(format!("{rule} (--strict)")))
+    checked.map_err(|rule| LoginFailure::Logged(format!("{rule} (--strict)")))
 }
 
 /// Authenticates with Strimzi's validator. An invalid token fails the login immediately, whereas Kafka's handler sends
@@ -372,34 +373,37 @@ fn by_strimzi(
     message: &str,
     reply: Option<&strimzi::Reply>,
     wall_ms: i64,
-) -> std::result::Result<Step, Refusal> {
-    let (authorization_id, token) = oauthbearer::read_first(message).ok_or(Refusal::InvalidCredentials)?;
+) -> std::result::Result<Step, LoginFailure> {
+    let (authorization_id, token) = oauthbearer::read_first(message).ok_or(LoginFailure::InvalidCredentials)?;
     let verdict = validator.validate(token, reply, wall_ms);
     check_authorization_id(
-        verdict.map_err(|why| Refusal::Told(format!("Token validation failed: {why}")))?,
+        verdict.map_err(|why| LoginFailure::Reported(format!("Token validation failed: {why}")))?,
         authorization_id,
     )
 }
 
 /// Completes a login with a valid token, unless the authorization id differs from the token's user.
-fn check_authorization_id(identity: Identity, authorization_id: &str) -> std::result::Result<Step, Refusal> {
+fn check_authorization_id(identity: Identity, authorization_id: &str) -> std::result::Result<Step, LoginFailure> {
     if authorization_id.is_empty() || authorization_id == identity.user {
         return Ok(Step::Done(Vec::new(), identity));
     }
     let user = identity.user;
-    Err(Refusal::failed(&format!(
+    Err(LoginFailure::failed(&format!(
         "Client requested an authorization id ({authorization_id}) that is different from the token's principal name ({user})"
     )))
 }
 
 /// Authenticates a PLAIN message (RFC 4616).
-fn plain(users: &BTreeMap<String, Vec<u8>>, message: &str) -> std::result::Result<Step, Refusal> {
+fn plain(users: &BTreeMap<String, Vec<u8>>, message: &str) -> std::result::Result<Step, LoginFailure> {
     let parts: Vec<&str> = message.split('\0').take(4).collect();
     let [authorization_id, user, password] = parts[..] else {
-        return Err(Refusal::Told(format!("Invalid SASL/PLAIN response: expected 3 tokens, got {}", parts.len())));
+        return Err(LoginFailure::Reported(format!(
+            "Invalid SASL/PLAIN response: expected 3 tokens, got {}",
+            parts.len()
+        )));
     };
     let (given, nobody) = (hashed(password), [0; 32]);
-    Err(Refusal::failed(match users.get(user).map_or(&nobody[..], |known| known) {
+    Err(LoginFailure::failed(match users.get(user).map_or(&nobody[..], |known| known) {
         _ if user.is_empty() => "username not specified",
         _ if password.is_empty() => "password not specified",
         known if !is_equal(known, &given) => "Invalid username or password",

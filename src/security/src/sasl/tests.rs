@@ -55,7 +55,7 @@ fn log_in(
     mechanism: &str,
     options: &str,
     mut change: impl FnMut(usize, String) -> String,
-) -> std::result::Result<Identity, Refusal> {
+) -> std::result::Result<Identity, LoginFailure> {
     let client = keys(&[("sasl.mechanism", mechanism), ("sasl.jaas.config", &module(mechanism, options))]);
     let (mut attempt, mut exchange) = (Client::new(&client, "sasl.mechanism").unwrap().begin(), exchange(mechanism));
     let mut response = Vec::new();
@@ -96,10 +96,10 @@ fn only_the_correct_secret_authenticates_a_user() {
 
 #[test]
 fn an_authorization_id_of_another_user_is_rejected() {
-    let told = |result: std::result::Result<Identity, Refusal>| matches!(result, Err(Refusal::Told(why)) if why.contains("authorization id"));
-    assert!(told(log_in("PLAIN", "username=alice password=secret", |_, message| format!("admin{message}"))));
-    assert!(told(log_in(SCRAM, ALICE, |_, message| message.replace("n,,", "n,a=admin,"))));
-    assert!(told(
+    let returned = |result: std::result::Result<Identity, LoginFailure>| matches!(result, Err(LoginFailure::Reported(why)) if why.contains("authorization id"));
+    assert!(returned(log_in("PLAIN", "username=alice password=secret", |_, message| format!("admin{message}"))));
+    assert!(returned(log_in(SCRAM, ALICE, |_, message| message.replace("n,,", "n,a=admin,"))));
+    assert!(returned(
         log_in("OAUTHBEARER", "unsecuredLoginStringClaim_sub=carol", |_, message| message.replace("n,,", "n,a=admin,"))
     ));
     assert!(log_in("PLAIN", "username=alice password=secret", |_, message| message + "\0").is_err());

@@ -52,14 +52,14 @@ pub(super) async fn of_hang_up(host: &str, port: u16, credentials: &Credentials,
     // the cluster id of a Fetch.
     let request = FetchRequest::default().with_cluster_id(Some(text(cluster_id)));
     let fetched = fetched::fetch(&mut session.connection, &request, TIME_MAX).await;
-    let cause = fetched.ok().and_then(|fetched| of_refused_fetch(KafkaError::from_code(fetched.error)?, cluster_id));
+    let cause = fetched.ok().and_then(|fetched| of_rejected_fetch(KafkaError::from_code(fetched.error)?, cluster_id));
     let of_kafka = ". It is a controller of Apache Kafka: these serve Ottla's brokers, and form no quorum with Ottla's controllers";
     let hint = if is_kafka(&session.api_versions) { of_kafka } else { "" };
     cause.unwrap_or_else(|| format!("is closed by the other side, whose log may say why{hint}"))
 }
 
 /// Returns the cause if this error from a metadata Fetch means that the two nodes cannot work together.
-pub fn of_refused_fetch(error: KafkaError, cluster_id: &str) -> Option<String> {
+pub fn of_rejected_fetch(error: KafkaError, cluster_id: &str) -> Option<String> {
     match error {
         KafkaError::InconsistentClusterId => {
             Some(format!("reaches a controller whose cluster id is not this node's {cluster_id} {ONE_ID}"))

@@ -49,7 +49,7 @@ struct Outage {
 }
 
 impl Outage {
-    fn told(&self, host: &str, port: u16) -> String {
+    fn describe(&self, host: &str, port: u16) -> String {
         format!("the connection to {host}:{port} {}", self.cause)
     }
 }
@@ -74,8 +74,8 @@ impl Dialer {
         };
         let failure = error.get_ref().and_then(|error| error.downcast_ref::<ottla_client::Error>());
         let (stage, cause) = match failure.filter(|failure| failure.is_of_authentication()) {
-            Some(refusal) => {
-                let why = &refusal.cause.as_deref().unwrap_or(refusal).message;
+            Some(rejection) => {
+                let why = &rejection.cause.as_deref().unwrap_or(rejection).message;
                 (Stage::Authenticating, format!("failed authentication due to: {why}"))
             }
             None => (Stage::Connecting, format!("could not be established: {error}")),
@@ -118,12 +118,12 @@ impl Dialer {
 
     /// Returns the cause for each address that was unreachable at the last attempt.
     pub fn outages(&self) -> Vec<String> {
-        self.outages.lock().iter().map(|((host, port), outage)| outage.told(host, *port)).collect()
+        self.outages.lock().iter().map(|((host, port), outage)| outage.describe(host, *port)).collect()
     }
 
     /// Returns the cause if this address was unreachable at the last attempt.
     pub fn outage(&self, host: &str, port: u16) -> Option<String> {
-        Some(self.outages.lock().get(&(host.to_owned(), port))?.told(host, port))
+        Some(self.outages.lock().get(&(host.to_owned(), port))?.describe(host, port))
     }
 
     /// Records a failure, and returns whether to log the outage now. In the `Asking` stage the recorded cause is not

@@ -160,7 +160,7 @@ impl Session {
     }
 
     /// Updates the session from a response. Returns false if the session must be recreated.
-    pub fn answered(&mut self, response: &Response) -> bool {
+    pub fn on_response(&mut self, response: &Response) -> bool {
         if response.error != 0 {
             if response.error == KafkaError::FetchSessionIdNotFound.code() {
                 self.id = 0;
@@ -302,7 +302,7 @@ mod tests {
                 compaction: None,
                 records: Bytes::from_static(b"a batch"),
             };
-            assert!(session.answered(&Response { partitions: vec![served], ..Response::default() }));
+            assert!(session.on_response(&Response { partitions: vec![served], ..Response::default() }));
         }
     }
 
@@ -315,7 +315,7 @@ mod tests {
         assert_eq!((first.session_id, first.session_epoch), (0, 0));
         assert_eq!((first.replica_state.replica_id.0, first.replica_state.replica_epoch), (9, 77));
         assert_eq!(named(&first), [(1, 0, 5), (1, 1, 6), (2, 0, 7)]);
-        assert!(session.answered(&Response { session_id: 44, ..Response::default() }));
+        assert!(session.on_response(&Response { session_id: 44, ..Response::default() }));
         partitions.insert(key(1, 1), at(8));
         partitions.remove(&key(2, 0));
         [key(1, 0), key(1, 1), key(2, 0)].into_iter().for_each(|key| session.touch(key));
@@ -324,7 +324,7 @@ mod tests {
         assert_eq!(named(&second), [(1, 1, 8)]);
         assert_eq!(second.forgotten_topics_data[0].partitions, [0]);
         let lost = Response { error: KafkaError::FetchSessionIdNotFound.code(), ..Response::default() };
-        assert!(!session.answered(&lost));
+        assert!(!session.on_response(&lost));
         let third = session.request(&partitions, (9, 77), LIMITS);
         assert_eq!((third.session_id, third.session_epoch, third.topics[0].partitions.len()), (0, 0, 2));
     }

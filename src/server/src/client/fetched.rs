@@ -42,8 +42,8 @@ pub async fn fetch_in(
 ) -> io::Result<Response> {
     // The response may exceed the limit by one batch, plus the fields around the records.
     let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).saturating_mul(2) + (128 << 20);
-    let answer = connection.call(ApiKey::Fetch as i16, version, &encode(request, version)?, bytes_max, limit).await?;
-    Response::decode(&answer).map_err(io::Error::other)
+    let response = connection.call(ApiKey::Fetch as i16, version, &encode(request, version)?, bytes_max, limit).await?;
+    Response::decode(&response).map_err(io::Error::other)
 }
 
 /// Fetches as a follower of partitions. As in Kafka, the response may have any size: the leader's settings at the time
@@ -57,8 +57,8 @@ pub(crate) fn fetch_partitions(
 ) -> io::Result<Pin<Box<impl Future<Output = io::Result<(Box<Connection>, Bytes)>> + Send + use<>>>> {
     let body = encode(request, VERSION)?;
     Ok(Box::pin(async move {
-        let answer = connection.call(ApiKey::Fetch as i16, VERSION, &body, usize::MAX, limit).await?;
-        Ok((connection, answer))
+        let response = connection.call(ApiKey::Fetch as i16, VERSION, &body, usize::MAX, limit).await?;
+        Ok((connection, response))
     }))
 }
 

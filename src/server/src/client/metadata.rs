@@ -23,7 +23,7 @@ const FETCH_VERSION: i16 = 18;
 const FETCH_SNAPSHOT_VERSION: i16 = 1;
 /// `controller.quorum.fetch.max.bytes`' default; a single batch may be larger.
 const BYTES_MAX: i32 = 1 << 20;
-const ANSWER_BYTES_MAX: usize = 100 << 20;
+const RESPONSE_BYTES_MAX: usize = 100 << 20;
 
 /// The observer that fetches.
 #[derive(Clone, Debug)]
@@ -64,10 +64,10 @@ pub async fn fetch(
     request.max_wait_ms = i32::try_from(WAIT_MS_MAX).unwrap_or(i32::MAX);
     request.max_bytes = BYTES_MAX;
     request.topics = vec![topic];
-    fetched::fetch_in(FETCH_VERSION, connection, &request, limit).await.map(answer)
+    fetched::fetch_in(FETCH_VERSION, connection, &request, limit).await.map(fetched_metadata)
 }
 
-fn answer(mut response: Response) -> FetchedMetadata {
+fn fetched_metadata(mut response: Response) -> FetchedMetadata {
     let partition = response.partitions.pop();
     let leader = partition.as_ref().and_then(|partition| partition.leader).unwrap_or((-1, 0));
     let endpoint = response.endpoints.into_iter().find(|(id, ..)| *id == leader.0);
@@ -116,10 +116,10 @@ pub async fn fetch_snapshot(
         request.topics = vec![topic];
         let mut body = BytesMut::new();
         request.encode(&mut body, FETCH_SNAPSHOT_VERSION).map_err(io::Error::other)?;
-        let answer = connection
-            .call(ApiKey::FetchSnapshot as i16, FETCH_SNAPSHOT_VERSION, &body, ANSWER_BYTES_MAX, limit)
+        let response = connection
+            .call(ApiKey::FetchSnapshot as i16, FETCH_SNAPSHOT_VERSION, &body, RESPONSE_BYTES_MAX, limit)
             .await?;
-        let (size, piece) = read_piece(&answer).map_err(io::Error::other)??;
+        let (size, piece) = read_piece(&response).map_err(io::Error::other)??;
         all.extend_from_slice(&piece);
         if all.len() >= size {
             return Ok(all.freeze());
@@ -134,23 +134,23 @@ pub async fn fetch_snapshot(
 fn read_piece(body: &Bytes) -> Result<io::Result<(usize, Bytes)>, WireError> {
     let r = &mut Reader::new(body);
     let _throttle_ms = r.get_i32()?;
-    let refused =
+    let rejected =
         |code| Ok(Err(io::Error::other(format!("the snapshot cannot be fetched: {}", error_of(code).name()))));
     let error = r.get_i16()?;
     if error != 0 {
-        return refused(error);
+        return rejected(error);
     }
     if r.get_len(FLEXIBLE)?.unwrap_or(0) == 0 {
-        return refused(-1);
+        return rejected(-1);
     }
     r.get_text(FLEXIBLE)?;
     if r.get_len(FLEXIBLE)?.unwrap_or(0) == 0 {
-        return refused(-1);
+        return rejected(-1);
     }
     let _index = r.get_i32()?;
     let error = r.get_i16()?;
     if error != 0 {
-        return refused(error);
+        return rejected(error);
     }
     // The snapshot's id.
     r.take(size_of::<i64>() + size_of::<i32>())?;

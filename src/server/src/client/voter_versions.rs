@@ -96,7 +96,7 @@ mod tests {
             assert!(read_body(bytes.slice(..len)).is_err(), "{len}");
         }
         assert_eq!(read_body(response(3, |_| ())).unwrap(), VoterVersions::Supported(None));
-        let refused = response(0, |r| r.error_code = 35);
-        assert_eq!(read_body(refused).unwrap(), VoterVersions::Failed(KafkaError::UnsupportedVersion));
+        let rejected = response(0, |r| r.error_code = 35);
+        assert_eq!(read_body(rejected).unwrap(), VoterVersions::Failed(KafkaError::UnsupportedVersion));
     }
 }

@@ -13,7 +13,7 @@ use crate::time::Instant;
 use bytes::Bytes;
 use ottla_base::sync::Mutex;
 use ottla_client::text;
-use ottla_controller::wire::{Answer, OwnFields, Question};
+use ottla_controller::wire::{ControllerResponse, OwnFields, Question};
 use ottla_protocol::api::PEER;
 use ottla_protocol::audit::Side;
 use ottla_protocol::messages::api_versions_response::ApiVersion;
@@ -26,7 +26,7 @@ use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// The largest response from a controller, such as the results for many topics.
-const ANSWER_BYTES_MAX: usize = 100 << 20;
+const RESPONSE_BYTES_MAX: usize = 100 << 20;
 /// The maximum number of idle connections that are kept for each controller.
 const IDLE_MAX: usize = 8;
 /// The first version of ApiVersions with tagged fields.
@@ -67,7 +67,7 @@ async fn call(
 ) -> io::Result<(Bytes, Option<OwnFields>)> {
     let tagged = own.and_then(|own| own_tag::with(*api_key, *version, Side::Request, bytes, &own.encode()));
     let bytes = tagged.as_deref().unwrap_or(bytes);
-    let response = connection.call(*api_key, *version, bytes, ANSWER_BYTES_MAX, left_until(deadline)).await?;
+    let response = connection.call(*api_key, *version, bytes, RESPONSE_BYTES_MAX, left_until(deadline)).await?;
     let response_fields = own_tag::find(*api_key, *version, Side::Response, &response).map(OwnFields::decode);
     let response_fields = response_fields.transpose().map_err(io::Error::other)?;
     Ok((response, response_fields))
@@ -101,20 +101,31 @@ impl Channel {
     }
 
     /// Sends a [`PEER`] request to an Ottla controller. After an error, it is unknown whether the request was received.
-    pub async fn ask(&self, host: &str, port: u16, question: &Question, deadline: Instant) -> io::Result<Answer> {
+    pub async fn ask(
+        &self,
+        host: &str,
+        port: u16,
+        question: &Question,
+        deadline: Instant,
+    ) -> io::Result<ControllerResponse> {
         loop {
             let mut link = self.acquire(host, port, deadline).await?;
-            let answer = self.ask_on(&mut link, question, deadline).await;
-            if self.release(link, answer.as_ref().err()) {
-                return answer;
+            let response = self.ask_on(&mut link, question, deadline).await;
+            if self.release(link, response.as_ref().err()) {
+                return response;
             }
         }
     }
 
-    pub(super) async fn ask_on(&self, link: &mut Link, question: &Question, deadline: Instant) -> io::Result<Answer> {
+    pub(super) async fn ask_on(
+        &self,
+        link: &mut Link,
+        question: &Question,
+        deadline: Instant,
+    ) -> io::Result<ControllerResponse> {
         let body = peers::question_body(&self.cluster_id, question)?;
-        let answer = link.connection.call(PEER, 0, &body, ANSWER_BYTES_MAX, left_until(deadline)).await?;
-        Answer::decode(&answer).map_err(io::Error::other)
+        let response = link.connection.call(PEER, 0, &body, RESPONSE_BYTES_MAX, left_until(deadline)).await?;
+        ControllerResponse::decode(&response).map_err(io::Error::other)
     }
 
     /// Returns a pooled or a new connection. The caller hands it to [`Channel::release`].

@@ -80,7 +80,7 @@ impl DiskRetry {
                             path.display()
                         );
                     }
-                    self.is_disk_full.send_replace(Failure::of(&error) == Failure::Room);
+                    self.is_disk_full.send_replace(Failure::of(&error) == Failure::Space);
                     std::thread::sleep(PAUSE);
                 }
                 result => {

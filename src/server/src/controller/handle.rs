@@ -16,7 +16,7 @@ use crate::limits::waits::Waits;
 use crate::time::{self, Instant};
 use bytes::Bytes;
 use ottla_base::errors::{ApiError, KafkaError};
-use ottla_controller::wire::{Answer, Decided, Question, QuorumDescription, QuorumLeader, VoterRequest};
+use ottla_controller::wire::{ControllerResponse, Decided, Question, QuorumDescription, QuorumLeader, VoterRequest};
 use ottla_metadata::requests::{Request, Response};
 use ottla_protocol::messages::api_versions_response::ApiVersion;
 use std::io;
@@ -249,7 +249,7 @@ impl ControllerHandle {
             .ask(ControllerRequest::Peer(&Question::ChangeVoters(request)), limit_of(CHANGE_VOTERS_TIMEOUT_MS))
             .await
         {
-            Some(Outcome::Answered(Answer::VotersChanged(result))) => result,
+            Some(Outcome::Responded(ControllerResponse::VotersChanged(result))) => result,
             Some(_) => Err(ApiError::bare(KafkaError::UnknownServerError)),
             None => Err(ApiError::bare(KafkaError::RequestTimedOut)),
         }
@@ -258,7 +258,7 @@ impl ControllerHandle {
     /// The state of the quorum; `None` when no controller answers in time.
     pub async fn describe_quorum(&self) -> Option<QuorumDescription> {
         match self.ask(ControllerRequest::Peer(&Question::DescribeQuorum), limit_of(DESCRIBE_QUORUM_TIMEOUT_MS)).await {
-            Some(Outcome::Answered(Answer::Quorum(quorum))) => Some(quorum),
+            Some(Outcome::Responded(ControllerResponse::Quorum(quorum))) => Some(quorum),
             _ => None,
         }
     }
@@ -329,7 +329,7 @@ impl ControllerHandle {
     ) -> io::Result<Option<Outcome>> {
         if let Some(own) = self.own.as_ref().filter(|_| active.id == self.node_id) {
             let Some(question) = request.question() else { return Ok(Some(Outcome::NotForwarded)) };
-            return Ok(own.inbox.answer(question).await.map(Outcome::of));
+            return Ok(own.inbox.respond(question).await.map(Outcome::of));
         }
         let Some((_, host, port)) = active.endpoints.first() else { return Ok(None) };
         let _turn = match request {
@@ -402,7 +402,7 @@ mod tests {
             drop((first, second));
         };
         tokio::select! {
-            answer = handle.request(request, 30_000) => panic!("{answer:?}"),
+            response = handle.request(request, 30_000) => panic!("{response:?}"),
             () = asked => {}
         }
     }

@@ -9,7 +9,9 @@ use ottla_controller::raft::node::NodeSync;
 use ottla_controller::raft::wire::PeerMessage;
 use ottla_controller::snapshot_job::EncodedSnapshot;
 use ottla_controller::voters::{AddVoter, AskVoter, RemoveVoter, UpdateVoter, VoterVersions};
-use ottla_controller::wire::{Answer, Decided, Greeting, Question, QuorumDescription, QuorumLeader, VoterRequest};
+use ottla_controller::wire::{
+    ControllerResponse, Decided, Greeting, Question, QuorumDescription, QuorumLeader, VoterRequest,
+};
 use ottla_metadata::requests::Request;
 use std::io;
 use std::sync::Arc;
@@ -74,7 +76,7 @@ pub enum VoterChange {
     /// AddRaftVoter, before the new voter is asked for its versions.
     Add(AddVoter),
     /// AddRaftVoter, with the ticket of the first step and the new voter's versions.
-    Answered(u64, VoterVersions),
+    Responded(u64, VoterVersions),
     Remove(RemoveVoter),
     Update(UpdateVoter),
 }
@@ -114,14 +116,16 @@ impl ControllerInbox {
     }
 
     /// Asks this controller. `None` if its inbox is full, or it stops.
-    pub async fn answer(&self, question: Question) -> Option<Answer> {
+    pub async fn respond(&self, question: Question) -> Option<ControllerResponse> {
         match question {
             Question::Decide(request) => {
-                self.ask(|sender| Message::Request(request, sender)).await.map(Answer::Decided)
+                self.ask(|sender| Message::Request(request, sender)).await.map(ControllerResponse::Decided)
             }
-            Question::DescribeQuorum => self.ask(Message::DescribeQuorum).await.map(Answer::Quorum),
-            Question::ChangeVoters(request) => self.change_voters(request).await.map(Answer::VotersChanged),
-            Question::Greet(greeting) => self.ask(|sender| Message::Greet(greeting, sender)).await.map(Answer::Leader),
+            Question::DescribeQuorum => self.ask(Message::DescribeQuorum).await.map(ControllerResponse::Quorum),
+            Question::ChangeVoters(request) => self.change_voters(request).await.map(ControllerResponse::VotersChanged),
+            Question::Greet(greeting) => {
+                self.ask(|sender| Message::Greet(greeting, sender)).await.map(ControllerResponse::Leader)
+            }
         }
     }
 
@@ -135,7 +139,7 @@ impl ControllerInbox {
             change = match self.ask(|sender| Message::ChangeVoters(change, sender)).await? {
                 VoterChanged::Ask(ask) => {
                     let timeout = Duration::from_millis(ask.timeout_ms);
-                    VoterChange::Answered(
+                    VoterChange::Responded(
                         ask.ticket,
                         kraft_versions_of(self.dialer(), &ask.host, ask.port, timeout).await,
                     )

@@ -7,7 +7,7 @@
 use super::channel::Channel;
 use super::inbox::ControllerInbox;
 use crate::time::{self, Instant};
-use ottla_controller::wire::{Answer, Greeting, Question, QuorumLeader};
+use ottla_controller::wire::{ControllerResponse, Greeting, Question, QuorumLeader};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -48,7 +48,7 @@ pub async fn discover_leader(
         };
         let question = Question::Greet(greeting.clone());
         let pause = match questions.ask(&host, port, &question, Instant::now() + limit).await {
-            Ok(Answer::Leader(known)) => {
+            Ok(ControllerResponse::Leader(known)) => {
                 leader = address_of(&known).filter(|_| known.id != greeting.voter.id);
                 let is_there = leader.as_ref() == Some(&(host, port));
                 if leader.is_some() {

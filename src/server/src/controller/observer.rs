@@ -77,7 +77,7 @@ impl ObserverThread {
             );
         }
         let limits = Limits {
-            answer_ms: u64::try_from(config.quorum.request_timeout_ms).unwrap_or(0),
+            response_ms: u64::try_from(config.quorum.request_timeout_ms).unwrap_or(0),
             deposed_ms: DEPOSED_MS_MIN.max(2 * deposed_ms(config)),
         };
         let mut follower = Follower {
@@ -187,15 +187,15 @@ impl Follower {
                 let limit = Duration::from_millis(within_ms);
                 let asked = async {
                     let mut connection = self.connect(&address).await?;
-                    let answer = metadata::fetch(&mut connection, &self.who, question, limit).await;
+                    let response = metadata::fetch(&mut connection, &self.who, question, limit).await;
                     self.raft_metrics.count_traffic(&mut connection);
-                    self.note(&address, &answer);
-                    io::Result::Ok((connection, answer?))
+                    self.note(&address, &response);
+                    io::Result::Ok((connection, response?))
                 };
                 match asked.await {
-                    Ok((connection, answer)) => {
+                    Ok((connection, response)) => {
                         self.connection = Some((address, connection));
-                        return self.following.answered(answer, self.clock.now());
+                        return self.following.on_response(response, self.clock.now());
                     }
                     Err(error) => (address, error),
                 }
@@ -227,15 +227,15 @@ impl Follower {
     }
 
     /// Tells the dialer if the controller does not serve this node.
-    fn note(&self, (host, port): &Address, answer: &io::Result<FetchedMetadata>) {
-        match answer.as_ref().map(|answer| &answer.content) {
+    fn note(&self, (host, port): &Address, response: &io::Result<FetchedMetadata>) {
+        match response.as_ref().map(|response| &response.content) {
             Err(error) if error.kind() == io::ErrorKind::TimedOut => {
                 self.dialer.not_served(host, *port, "gets no response within controller.quorum.request.timeout.ms");
             }
             // The address may be that of a broker, or of a listener with another protocol.
             Ok(Err(KafkaError::UnknownTopicId)) | Err(_) => self.dialer.hung_up(host, *port, &self.who.cluster_id),
             Ok(Err(error)) => {
-                if let Some(cause) = diagnosis::of_refused_fetch(*error, &self.who.cluster_id) {
+                if let Some(cause) = diagnosis::of_rejected_fetch(*error, &self.who.cluster_id) {
                     self.dialer.not_served(host, *port, &cause);
                 }
             }

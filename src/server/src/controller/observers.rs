@@ -49,7 +49,7 @@ impl Observers {
         let new = || ReplicaState::new(directory_id, 0, now);
         let replica = known.replicas.entry((id, directory_id)).or_insert_with(new);
         replica.heard_ms = now.mono_ms;
-        replica.answered(Some(offset), log_end, now);
+        replica.on_response(Some(offset), log_end, now);
     }
 
     /// The observers that have fetched lately from the leader of `epoch`.

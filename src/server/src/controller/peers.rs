@@ -51,7 +51,7 @@ const QUESTION: u8 = 1;
 pub enum FromPeer {
     /// A message of raft, which is not answered.
     Raft(PeerMessage),
-    /// A question, which is answered with an `Answer`.
+    /// A question, which is answered with an `ControllerResponse`.
     Question(Question),
 }
 

@@ -22,7 +22,7 @@ use bytes::Bytes;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::METADATA_TOPIC_ID;
 use ottla_client::text;
-use ottla_controller::wire::{Answer, OwnFields, Question};
+use ottla_controller::wire::{ControllerResponse, OwnFields, Question};
 use ottla_metadata::requests::{Request, Response};
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use ottla_protocol::messages::{EnvelopeResponse, FetchRequest};
@@ -48,7 +48,7 @@ pub(super) enum Outcome {
     Forwarded(Result<Bytes, KafkaError>, Option<i64>),
     /// This broker must handle the request itself.
     NotForwarded,
-    Answered(Answer),
+    Responded(ControllerResponse),
 }
 
 impl ControllerRequest<'_> {
@@ -110,10 +110,10 @@ impl ControllerRequest<'_> {
 }
 
 impl Outcome {
-    pub fn of(answer: Answer) -> Self {
-        match answer {
-            Answer::Decided((result, offset)) => Self::Decided(result, Some(offset)),
-            other => Self::Answered(other),
+    pub fn of(response: ControllerResponse) -> Self {
+        match response {
+            ControllerResponse::Decided((result, offset)) => Self::Decided(result, Some(offset)),
+            other => Self::Responded(other),
         }
     }
 
@@ -123,8 +123,10 @@ impl Outcome {
             Self::Decided(Err(ApiError { error, .. }), _) | Self::Forwarded(Err(error), _) => {
                 *error == KafkaError::NotController
             }
-            Self::Answered(Answer::VotersChanged(Err(error))) => error.error == KafkaError::NotLeaderOrFollower,
-            other => matches!(other, Self::Answered(Answer::NoController)),
+            Self::Responded(ControllerResponse::VotersChanged(Err(error))) => {
+                error.error == KafkaError::NotLeaderOrFollower
+            }
+            other => matches!(other, Self::Responded(ControllerResponse::NoController)),
         }
     }
 }
@@ -160,7 +162,7 @@ async fn send_in_envelope(
     let wrapped = translation::body(&envelope::wrap(sender, body).map_err(io::Error::other)?, 0)?;
     let (response, own_fields) = link.call(&wrapped, &OwnFields::default(), deadline).await?;
     let response: EnvelopeResponse = translation::read(&wrapped, response)?;
-    let answer = match (error_of(response.error_code), response.response_data) {
+    let reply = match (error_of(response.error_code), response.response_data) {
         (KafkaError::None, Some(data)) => envelope::unwrap(body, &data).map_err(|_| KafkaError::UnknownServerError),
         (error @ (KafkaError::NotController | KafkaError::UnsupportedVersion | KafkaError::RequestTimedOut), _) => {
             Err(error)
@@ -176,7 +178,7 @@ async fn send_in_envelope(
             Err(KafkaError::UnknownServerError)
         }
     };
-    Ok((answer, own_fields))
+    Ok((reply, own_fields))
 }
 
 /// Kafka responds after the commit, so its high watermark covers every request that it has responded to. A Fetch beyond
@@ -190,6 +192,6 @@ async fn high_watermark(link: &mut Link, cluster_id: &str, epoch: i32, deadline:
     // A new leader has no high watermark until a record of its epoch is committed.
     Ok(match response.partitions.pop().filter(|it| it.error == 0 && it.high_watermark > 0) {
         Some(partition) => Outcome::Decided(Ok(Response::Done), Some(partition.high_watermark - 1)),
-        None => Outcome::Answered(Answer::NoController),
+        None => Outcome::Responded(ControllerResponse::NoController),
     })
 }

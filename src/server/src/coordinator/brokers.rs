@@ -112,12 +112,12 @@ impl Brokers {
             pool.idle.lock().push(session);
             ottla_client::Result::Ok(response)
         };
-        let answered = tokio::select! {
+        let result = tokio::select! {
             biased;
             () = self.is_gone(broker, pool.broker_epoch) => None,
-            answered = exchange => answered.inspect_err(|error| tracing::debug!(broker, api = api_key, "no answer: {error}")).ok(),
+            result = exchange => result.inspect_err(|error| tracing::debug!(broker, api = api_key, "no answer: {error}")).ok(),
         };
-        answered.ok_or(failure)
+        result.ok_or(failure)
     }
 
     async fn connect(&self, broker: i32, deadline: Instant) -> ottla_client::Result<Session> {

@@ -27,7 +27,7 @@ impl GroupCoordinators {
         for (leader, partitions) in by_leader {
             match self.end_offsets_at(leader, &[(Arc::clone(&topic), partitions.clone())]).await {
                 Err(error) => partitions.into_iter().for_each(|partition| _ = found.insert(partition, Err(error))),
-                Ok(answers) => found.extend(answers.into_iter().map(|(_, partition, end)| (partition, end))),
+                Ok(responses) => found.extend(responses.into_iter().map(|(_, partition, end)| (partition, end))),
             }
         }
         found
@@ -50,12 +50,12 @@ impl GroupCoordinators {
         let mut ends = Vec::new();
         for topic in self.kind.brokers.ask(leader, &request, 1..=11).await?.topics {
             let name = Arc::<str>::from(&*topic.name);
-            ends.extend(topic.partitions.iter().map(|answer| {
-                let error = error_of(answer.error_code);
+            ends.extend(topic.partitions.iter().map(|response| {
+                let error = error_of(response.error_code);
                 (
                     Arc::clone(&name),
-                    answer.partition_index,
-                    if error.is_none() { Ok(answer.offset) } else { Err(error) },
+                    response.partition_index,
+                    if error.is_none() { Ok(response.offset) } else { Err(error) },
                 )
             }));
         }

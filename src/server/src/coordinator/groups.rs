@@ -56,7 +56,7 @@ pub struct GroupKind {
     line: Semaphore,
     /// Lets only one request match patterns at a time, because a malicious pattern can be slow.
     matching: Semaphore,
-    large_answers: Semaphore,
+    large_responses: Semaphore,
 }
 
 impl Kind for GroupKind {
@@ -96,7 +96,7 @@ impl GroupCoordinators {
             has_streams_protocol: protocols.iter().any(|name| name.eq_ignore_ascii_case(GroupType::Streams.name())),
             line: Semaphore::new(MATCHINGS_MAX),
             matching: Semaphore::new(1),
-            large_answers: Semaphore::new(crate::limits::long_computations_max()),
+            large_responses: Semaphore::new(crate::limits::long_computations_max()),
         };
         Shards::of(kind, host, log, rng)
     }
@@ -140,11 +140,11 @@ impl GroupCoordinators {
     }
 
     /// Builds a response that costs `steps`. For a large one, another thread takes over this worker's tasks meanwhile.
-    pub async fn make_answer<R>(&self, steps: usize, make: impl FnOnce() -> R) -> R {
+    pub async fn make_response<R>(&self, steps: usize, make: impl FnOnce() -> R) -> R {
         if steps < STEPS_LARGE {
             return make();
         }
-        let _turn = self.kind.large_answers.acquire().await;
+        let _turn = self.kind.large_responses.acquire().await;
         ottla_net::shutdown::block_in_place(make)
     }
 
@@ -156,7 +156,7 @@ impl GroupCoordinators {
 
     pub fn on_regexes_resolved(&self, matches: ResolvedRegexes) {
         if let Some(index) = self.partition_for(&matches.group_id) {
-            self.tell(index, GroupRequest::ResolvedRegexes(matches));
+            self.notify(index, GroupRequest::ResolvedRegexes(matches));
         }
     }
 
@@ -181,9 +181,9 @@ impl GroupCoordinators {
 
     /// Carries out an operation on the coordinator of `group`.
     pub async fn request(&self, group: &str, request: GroupRequest) -> Result<GroupResponse, KafkaError> {
-        match request.refusal(&self.kind.config) {
+        match request.rejection(&self.kind.config) {
             Some(response) => Ok(response),
-            None => self.submit(self.partition_for(group), request).await.answer().await,
+            None => self.submit(self.partition_for(group), request).await.response().await,
         }
     }
 
@@ -234,7 +234,7 @@ impl GroupCoordinators {
         // Skip this if there is no offsets topic, or the event could reach coordinators that are created after a reset.
         if self.host.metadata.latest().topic(CONSUMER_OFFSETS_TOPIC).is_some() {
             let this = Arc::clone(self);
-            self.host.runtime.spawn_blocking(move || this.tell_all(|| GroupRequest::TopicsDeleted(topics.clone())));
+            self.host.runtime.spawn_blocking(move || this.notify_all(|| GroupRequest::TopicsDeleted(topics.clone())));
         }
     }
 }

@@ -82,7 +82,7 @@ impl Transactions {
                     Ok(Ok(Err(failure))) => errors::append(&failure),
                     Ok(Err(_)) | Err(_) => KafkaError::RequestTimedOut,
                 },
-                Ok(Writing::Offsets(submitted)) => match submitted.answer().await {
+                Ok(Writing::Offsets(submitted)) => match submitted.response().await {
                     Ok(GroupResponse::CompleteTransaction(KafkaError::None)) => {
                         self.report(marker, None);
                         KafkaError::None

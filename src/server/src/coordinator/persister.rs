@@ -11,8 +11,8 @@ use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::SHARE_GROUP_STATE_TOPIC;
 use ottla_client::{StrBytes, text};
 use ottla_coordinator::share_state::{
-    Answer, Operation, SharePartitionKey, ShareState, ShareStateRequest, ShareStateResponse, StateBatch, StateSummary,
-    StateUpdate,
+    Operation, OperationOutcome, SharePartitionKey, ShareState, ShareStateRequest, ShareStateResponse, StateBatch,
+    StateSummary, StateUpdate,
 };
 use ottla_coordinator::state_batches;
 use ottla_protocol::messages::{
@@ -61,7 +61,7 @@ pub async fn initialize(
 /// Reads the state for a partition leader, and fences writes from earlier leader epochs.
 pub async fn read(node: &dyn Home, key: &SharePartitionKey, leader_epoch: i32) -> Result<ShareState, ApiError> {
     match persist(node, key, Operation::Read { leader_epoch }).await? {
-        Answer::State(state) => Ok(state),
+        OperationOutcome::State(state) => Ok(state),
         _ => Err(ApiError::bare(KafkaError::UnknownServerError)),
     }
 }
@@ -77,7 +77,7 @@ pub async fn delete(node: &dyn Home, key: &SharePartitionKey) -> Result<(), ApiE
 
 pub async fn summary(node: &dyn Home, key: &SharePartitionKey) -> Result<StateSummary, ApiError> {
     match persist(node, key, Operation::Summary).await? {
-        Answer::Summary(summary) => Ok(summary),
+        OperationOutcome::Summary(summary) => Ok(summary),
         _ => Err(ApiError::bare(KafkaError::UnknownServerError)),
     }
 }
@@ -87,7 +87,7 @@ async fn persist(node: &dyn Home, key: &SharePartitionKey, operation: Operation)
     let mut backoff = BACKOFF.0;
     loop {
         let failure = match attempt(node, key, &operation).await {
-            Ok(answer) => return Ok(answer),
+            Ok(response) => return Ok(response),
             Err(failure) => failure,
         };
         let passes = match failure.error {
@@ -125,7 +125,7 @@ async fn attempt(node: &dyn Home, key: &SharePartitionKey, operation: &Operation
         return Box::pin(ask(coordinators, leader, key, operation)).await;
     }
     let request = ShareStateRequest::Operation(key.clone(), operation.clone());
-    coordinators.submit(Some(index), request).await.answer().await.map_err(ApiError::bare)?
+    coordinators.submit(Some(index), request).await.response().await.map_err(ApiError::bare)?
 }
 
 async fn ask(
@@ -149,10 +149,10 @@ async fn ask(
             request.topics = vec![topic];
             let response = coordinators.kind.others.ask(broker, &request, 0..=1).await;
             let mut response = response.map_err(|_| ApiError::bare(KafkaError::CoordinatorNotAvailable))?;
-            let answer = response.results.pop().and_then(|mut topic| topic.partitions.pop());
-            let answer = answer.ok_or(ApiError::bare(KafkaError::UnknownServerError))?;
-            check(answer.error_code, answer.error_message.as_ref())?;
-            answer
+            let reply = response.results.pop().and_then(|mut topic| topic.partitions.pop());
+            let reply = reply.ok_or(ApiError::bare(KafkaError::UnknownServerError))?;
+            check(reply.error_code, reply.error_message.as_ref())?;
+            reply
         }};
     }
     match *operation {
@@ -177,11 +177,11 @@ async fn ask(
             let state_epoch = read.state_epoch;
             let start_offset = read.start_offset;
             let batches = state_batches!(read.state_batches => StateBatch);
-            return Ok(Answer::State(ShareState { state_epoch, start_offset, batches }));
+            return Ok(OperationOutcome::State(ShareState { state_epoch, start_offset, batches }));
         }
         Operation::Summary => {
             let read = ask!(summary::{ReadShareGroupStateSummaryRequest, ReadStateSummaryData});
-            return Ok(Answer::Summary(StateSummary {
+            return Ok(OperationOutcome::Summary(StateSummary {
                 state_epoch: read.state_epoch,
                 leader_epoch: read.leader_epoch,
                 start_offset: read.start_offset,
@@ -189,7 +189,7 @@ async fn ask(
             }));
         }
     }
-    Ok(Answer::Done)
+    Ok(OperationOutcome::Done)
 }
 
 fn check(code: i16, message: Option<&StrBytes>) -> Result<(), ApiError> {

@@ -46,7 +46,7 @@ use tokio::sync::{Notify, oneshot};
 /// closed connections stay queued.
 const BACKLOG_MAX: usize = 100_000;
 /// The minimum interval between a shard's log lines about rejected appends.
-const REFUSAL_PAUSE_MS: u64 = 10_000;
+const REJECTION_PAUSE_MS: u64 = 10_000;
 
 /// The parts that tell one coordinator from another.
 pub trait Kind: Debug + Send + Sync + 'static {
@@ -150,7 +150,7 @@ enum Slot<S: StateMachine> {
     Loading {
         /// The sequence number of this load.
         number: u64,
-        told: Vec<S::Request>,
+        events: Vec<S::Request>,
     },
     Active(Arc<ShardHandle<S>>),
     /// The partition cannot be read, or its shard has broken an invariant; the reason is in the log.
@@ -180,7 +180,7 @@ struct ShardHandle<S: StateMachine> {
 
 impl<S: StateMachine> ShardHandle<S> {
     /// Locks the shard for a client's job, unless the backlog is full.
-    fn lock_with_room(&self) -> Result<MutexGuard<'_, Place<S>>, KafkaError> {
+    fn lock_unless_full(&self) -> Result<MutexGuard<'_, Place<S>>, KafkaError> {
         Some(self.place.lock()).filter(|it| it.backlog.len() < BACKLOG_MAX).ok_or(KafkaError::CoordinatorLoadInProgress)
     }
 }
@@ -227,24 +227,24 @@ impl<S: StateMachine> Debug for Job<S> {
 struct ShardState<S: StateMachine> {
     shard: Shard<S>,
     waiting: HashMap<RequestToken, oneshot::Sender<S::Response>>,
-    refusals: Refusals,
+    rejections: Rejections,
 }
 
 /// Rate-limits the log lines about a shard's rejected appends.
 #[derive(Debug, Default)]
-struct Refusals {
+struct Rejections {
     quiet_until_ms: u64,
     unlogged: u64,
 }
 
-impl Refusals {
+impl Rejections {
     /// If this rejection is to be logged, returns how many were suppressed before it.
     fn note(&mut self, now: Now) -> Option<u64> {
         if now.mono_ms < self.quiet_until_ms {
             self.unlogged += 1;
             return None;
         }
-        self.quiet_until_ms = now.mono_ms.saturating_add(REFUSAL_PAUSE_MS);
+        self.quiet_until_ms = now.mono_ms.saturating_add(REJECTION_PAUSE_MS);
         Some(std::mem::take(&mut self.unlogged))
     }
 }
@@ -269,7 +269,7 @@ impl<R> Submitted<R> {
         Submitted(Err(error))
     }
 
-    pub async fn answer(self) -> Result<R, KafkaError> {
+    pub async fn response(self) -> Result<R, KafkaError> {
         self.outcome().await?
     }
 
@@ -331,7 +331,7 @@ impl<K: Kind> Shards<K> {
     pub(super) async fn submit(&self, index: Option<i32>, request: Request<K>) -> Submitted<Response<K>> {
         Submitted(self.serving(index).await.and_then(|(handle, leadership)| {
             let (sender, receiver) = oneshot::channel();
-            self.enter(&handle, &mut *handle.lock_with_room()?, Job::Request(request, Some(sender)));
+            self.enter(&handle, &mut *handle.lock_unless_full()?, Job::Request(request, Some(sender)));
             Ok((receiver, leadership))
         }))
     }
@@ -356,17 +356,17 @@ impl<K: Kind> Shards<K> {
     }
 
     /// Sends an event to the shard of a partition, if there is one.
-    pub(super) fn tell(&self, index: i32, request: Request<K>) {
+    pub(super) fn notify(&self, index: i32, request: Request<K>) {
         if let Ok(handle) = self.handle(index) {
             self.enter(&handle, &mut handle.place.lock(), Job::Request(request, None));
         }
     }
 
     /// Sends an event to all shards, also those that are being loaded.
-    pub(super) fn tell_all(&self, request: impl Fn() -> Request<K>) {
+    pub(super) fn notify_all(&self, request: impl Fn() -> Request<K>) {
         for slot in self.shards.write().values_mut() {
-            if let Slot::Loading { told, .. } = slot {
-                told.push(request());
+            if let Slot::Loading { events, .. } = slot {
+                events.push(request());
             }
         }
         for handle in self.active_handles() {
@@ -383,7 +383,7 @@ impl<K: Kind> Shards<K> {
         read: fn(&K::Machine, &Q) -> R,
     ) -> Result<R, KafkaError> {
         let (handle, leadership) = self.serving(self.partition_for(key)).await?;
-        self.begin_to_read(&handle, leadership, query, steps, read).answer().await
+        self.begin_to_read(&handle, leadership, query, steps, read).response().await
     }
 
     /// Runs a pure read at all shards, in the order of their partitions. If one may have been replaced, the error is
@@ -428,7 +428,7 @@ impl<K: Kind> Shards<K> {
         steps: impl FnOnce(&K::Machine, &Q) -> usize,
         read: fn(&K::Machine, &Q) -> R,
     ) -> Submitted<R> {
-        Submitted(handle.lock_with_room().map(|mut place| {
+        Submitted(handle.lock_unless_full().map(|mut place| {
             let (sender, receiver) = oneshot::channel();
             let here = place.state.as_ref().map(|state| state.shard.state());
             // Sending fails only if the client has disconnected, which is harmless.
@@ -567,7 +567,7 @@ impl<K: Kind> Shards<K> {
         now: Now,
         timer_steps: usize,
     ) {
-        let ShardState { shard, waiting, refusals } = state;
+        let ShardState { shard, waiting, rejections } = state;
         if *handle.is_unloaded.lock() {
             // Any other job is dropped, and its caller gets NOT_COORDINATOR.
             if matches!(job, Job::Unload) {
@@ -605,9 +605,9 @@ impl<K: Kind> Shards<K> {
             if let Err(error) = appended
                 && error != KafkaError::NotLeaderOrFollower
                 && !entries.are_divided_at(error)
-                && let Some(unlogged) = refusals.note(now)
+                && let Some(unlogged) = rejections.note(now)
             {
-                tracing::warn!("{}", refusal(&handle.replica, entries, bytes, error, unlogged));
+                tracing::warn!("{}", rejection(&handle.replica, entries, bytes, error, unlogged));
             }
             appended
         });
@@ -721,7 +721,7 @@ impl<K: Kind> Shards<K> {
 }
 
 /// Returns the log line for a batch of `entries` that `replica` rejected. `bytes` is the size of the batch.
-fn refusal<R: Record>(
+fn rejection<R: Record>(
     replica: &Replica,
     entries: &Entries<R>,
     bytes: usize,
@@ -820,9 +820,9 @@ mod tests {
 
     #[test]
     fn rejections_are_logged_periodically_with_the_number_suppressed() {
-        let mut refusals = Refusals::default();
+        let mut rejections = Rejections::default();
         let noted =
-            [5, 6, 10_004, 10_005, 10_006].map(|mono_ms| refusals.note(Now { mono_ms, wall_ms: 0, ahead_ms: 0 }));
+            [5, 6, 10_004, 10_005, 10_006].map(|mono_ms| rejections.note(Now { mono_ms, wall_ms: 0, ahead_ms: 0 }));
         assert_eq!(noted, [Some(0), None, None, Some(2), None]);
     }
 }

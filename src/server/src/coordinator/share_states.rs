@@ -79,7 +79,7 @@ impl ShareCoordinators {
         if self.host.metadata.latest().topic(SHARE_GROUP_STATE_TOPIC).is_some() {
             let this = Arc::clone(self);
             let request = ShareStateRequest::TopicsDeleted(topic_ids);
-            self.host.runtime.spawn_blocking(move || this.tell_all(|| request.clone()));
+            self.host.runtime.spawn_blocking(move || this.notify_all(|| request.clone()));
         }
     }
 }

@@ -75,7 +75,7 @@ impl Kind for TransactionKind {
     fn call(&self, index: i32, call: Call) {
         let Some(this) = self.owner.upgrade() else { return };
         this.shards.host.runtime.clone().spawn(async move {
-            let answer = match call {
+            let response = match call {
                 Call::NewProducerId(waiting) => {
                     TransactionRequest::NewProducerId(waiting, Box::pin(this.new_producer_id()).await)
                 }
@@ -84,7 +84,7 @@ impl Kind for TransactionKind {
                     TransactionRequest::MarkersWritten(call, errors)
                 }
             };
-            this.shards.tell(index, answer);
+            this.shards.notify(index, response);
         });
     }
 }
@@ -149,7 +149,7 @@ impl Transactions {
 
     /// Carries out an operation, if this node coordinates `id`.
     pub async fn request(&self, id: &str, operation: Operation) -> TransactionResponse {
-        self.submit(id, operation, true).await.answer().await?
+        self.submit(id, operation, true).await.response().await?
     }
 
     /// Submits an operation without awaiting it. With `waits_for_markers` it waits for the markers of the last
@@ -163,7 +163,8 @@ impl Transactions {
         if id.is_empty() {
             return Submitted::rejected(KafkaError::InvalidRequest);
         }
-        let request = if waits_for_markers { TransactionRequest::Operation } else { TransactionRequest::Impatient };
+        let request =
+            if waits_for_markers { TransactionRequest::Operation } else { TransactionRequest::WithoutWaiting };
         self.shards.submit(self.shards.partition_for(id), request(id.into(), operation)).await
     }
 
@@ -253,9 +254,9 @@ pub(super) fn by_topic(partitions: &[TopicPartition]) -> impl Iterator<Item = (S
 /// Returns a response's error for each of `asked`. A partition that it leaves out counts as not answered.
 pub(super) fn errors_of<'a>(
     asked: &[TopicPartition],
-    answered: impl Iterator<Item = (&'a str, i32, i16)>,
+    results: impl Iterator<Item = (&'a str, i32, i16)>,
 ) -> Vec<KafkaError> {
-    let codes: BTreeMap<_, _> = answered.map(|(topic, index, code)| ((topic, index), code)).collect();
+    let codes: BTreeMap<_, _> = results.map(|(topic, index, code)| ((topic, index), code)).collect();
     let error = |code: &i16| KafkaError::from_code(*code).unwrap_or(KafkaError::UnknownServerError);
     asked
         .iter()

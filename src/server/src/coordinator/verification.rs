@@ -39,7 +39,7 @@ impl ClientProtocol {
         }
     }
 
-    fn told(self, error: KafkaError) -> KafkaError {
+    fn returned_error(self, error: KafkaError) -> KafkaError {
         match error {
             KafkaError::ProducerFenced => KafkaError::InvalidProducerEpoch,
             KafkaError::TransactionAbortable if self == ClientProtocol::First => KafkaError::InvalidTxnState,
@@ -99,7 +99,7 @@ impl Transactions {
         if !guarded.is_empty() {
             let errors = self.ask_coordinator(id, producer, adds, partitions).await;
             for (check, error) in guarded.into_iter().zip(errors).filter(|(_, error)| !error.is_none()) {
-                *check = Err(protocol.told(error));
+                *check = Err(protocol.returned_error(error));
             }
         }
     }
@@ -149,10 +149,10 @@ impl Transactions {
         loop {
             let response = self.coordinators.ask(broker, &request, 4..=5).await;
             let topics = response.iter().flat_map(|it| &it.results_by_transaction).flat_map(|it| &it.topic_results);
-            let answered = topics.flat_map(|t| {
+            let results = topics.flat_map(|t| {
                 t.results_by_partition.iter().map(|p| (t.name.as_str(), p.partition_index, p.partition_error_code))
             });
-            let errors = errors_of(&partitions, answered);
+            let errors = errors_of(&partitions, results);
             // Retry CONCURRENT_TRANSACTIONS, because Kafka's coordinator does not wait for its markers.
             if !errors.contains(&KafkaError::ConcurrentTransactions) || began.elapsed() + backoff > wait_max {
                 return errors;

@@ -148,7 +148,7 @@ struct HostQuota {
 
 impl State {
     /// Closes the longest idle connections until the node is within its limit (`closeExcessConnections`).
-    fn make_room(&mut self) {
+    fn close_excess_connections(&mut self) {
         if self.open.len() <= self.limits.max {
             return;
         }
@@ -263,7 +263,7 @@ impl ConnectionCounts {
     pub fn reconfigure(&self, limits: ConnectionLimits) {
         let mut state = self.state.lock();
         state.limits = limits;
-        state.make_room();
+        state.close_excess_connections();
         drop(state);
         self.freed.notify_waiters();
     }
@@ -383,7 +383,7 @@ impl ConnectionCounts {
                     };
                     state.open.insert(number, open);
                     state.peak = state.peak.max(state.open.len());
-                    state.make_room();
+                    state.close_excess_connections();
                     let listener = Arc::clone(listener);
                     return Some(Slot { activity, counts: Arc::clone(self), ip, listener, number, evicted });
                 }

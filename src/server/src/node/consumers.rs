@@ -29,7 +29,7 @@ pub enum Pause {
 #[derive(Debug, Default)]
 pub struct Consumers {
     /// The connection on which a coordinator last answered each member, by group and member id.
-    answered: Mutex<Table<(String, String), Weak<Activity>, ENTRIES_MAX>>,
+    responded_to: Mutex<Table<(String, String), Weak<Activity>, ENTRIES_MAX>>,
     /// The pause, and when it ends at the latest.
     pause: Mutex<Option<(Pause, Instant)>>,
     fetched: Mutex<BTreeSet<Fetched>>,
@@ -38,15 +38,15 @@ pub struct Consumers {
 }
 
 impl Consumers {
-    pub fn on_answered(&self, group: &str, member_id: &str, connection: &Arc<Activity>) {
+    pub fn on_responded(&self, group: &str, member_id: &str, connection: &Arc<Activity>) {
         if group.len() + member_id.len() <= NAMES_BYTES_MAX {
-            self.answered.lock().insert((group.to_owned(), member_id.to_owned()), Arc::downgrade(connection));
+            self.responded_to.lock().insert((group.to_owned(), member_id.to_owned()), Arc::downgrade(connection));
         }
     }
 
     /// Returns the members that were answered since the last pause began, each with whether it is still connected.
-    pub fn answered(&self) -> Vec<((String, String), bool)> {
-        self.answered
+    pub fn responded_to(&self) -> Vec<((String, String), bool)> {
+        self.responded_to
             .lock()
             .iter()
             .map(|(member, connection)| (member.clone(), connection.strong_count() > 0))
@@ -55,7 +55,7 @@ impl Consumers {
 
     /// Makes clients' fetches come back empty, for at most `limit` in case the pause is never ended.
     pub fn pause(&self, limit: Duration) {
-        *self.answered.lock() = Table::default();
+        *self.responded_to.lock() = Table::default();
         *self.tasks.lock() = JoinSet::new();
         *self.pause.lock() = Some((Pause::HidingErrors, Instant::now() + limit));
     }
@@ -95,10 +95,10 @@ mod tests {
     #[test]
     fn former_members_do_not_displace_a_recent_one() {
         let (consumers, connection) = (Consumers::default(), Activity::new());
-        (1..ENTRIES_MAX).for_each(|number| consumers.on_answered("former", &number.to_string(), &connection));
-        ["a", "b"].iter().for_each(|member| consumers.on_answered("live", member, &connection));
-        let answered = consumers.answered();
-        assert!(answered.len() < ENTRIES_MAX);
-        assert_eq!(answered.iter().filter(|((group, _), _)| group == "live").count(), 2);
+        (1..ENTRIES_MAX).for_each(|number| consumers.on_responded("former", &number.to_string(), &connection));
+        ["a", "b"].iter().for_each(|member| consumers.on_responded("live", member, &connection));
+        let responded_to = consumers.responded_to();
+        assert!(responded_to.len() < ENTRIES_MAX);
+        assert_eq!(responded_to.iter().filter(|((group, _), _)| group == "live").count(), 2);
     }
 }

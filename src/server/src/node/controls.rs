@@ -31,7 +31,7 @@ pub struct Controls {
     pub has_forgotten_clients: AtomicBool,
     /// The epoch and sequence of a batch that a fault has rejected, until its retry. The key is the topic, partition,
     /// producer and leader epoch. After a change of leader, the retry may have gone to another node.
-    refused: Mutex<Table<(String, i32, i64, i32), (i16, i32), REFUSED_MAX>>,
+    rejected: Mutex<Table<(String, i32, i64, i32), (i16, i32), REJECTED_MAX>>,
     /// The metadata when the node first began to serve with the controls. A reset restores its settings.
     pub first_image: OnceLock<Arc<MetadataImage>>,
     pub consumers: Consumers,
@@ -45,7 +45,7 @@ pub struct Controls {
 }
 
 /// The maximum number of remembered rejected batches. Producers that never retry would otherwise grow the map forever.
-const REFUSED_MAX: usize = 10_000;
+const REJECTED_MAX: usize = 10_000;
 
 impl Controls {
     pub fn new(chaos: Option<ottla_chaos::Settings>) -> Controls {
@@ -65,18 +65,25 @@ impl Controls {
 
     /// Whether an idempotent producer's batch overtakes one that a fault has rejected. A log accepts any sequence from
     /// an unknown producer, and would then never accept the first batch; a real fault would have hit both.
-    pub fn overtakes(&self, topic: &str, index: i32, leader_epoch: i32, batch: &BatchHeader, is_refused: bool) -> bool {
-        let mut refused = self.refused.lock();
-        if refused.is_empty() && !is_refused || !batch.has_producer_id() {
+    pub fn overtakes(
+        &self,
+        topic: &str,
+        index: i32,
+        leader_epoch: i32,
+        batch: &BatchHeader,
+        is_rejected: bool,
+    ) -> bool {
+        let mut rejected = self.rejected.lock();
+        if rejected.is_empty() && !is_rejected || !batch.has_producer_id() {
             return false;
         }
         let key = (topic.to_owned(), index, batch.producer_id, leader_epoch);
         let own = (batch.producer_epoch, batch.base_sequence);
-        let overtakes = refused.get(&key).is_some_and(|first| first.0 == own.0 && first.1 < own.1);
-        match (overtakes, is_refused) {
+        let overtakes = rejected.get(&key).is_some_and(|first| first.0 == own.0 && first.1 < own.1);
+        match (overtakes, is_rejected) {
             (true, _) => {}
-            (false, true) => refused.insert(key, own),
-            (false, false) => _ = refused.remove(&key),
+            (false, true) => rejected.insert(key, own),
+            (false, false) => _ = rejected.remove(&key),
         }
         overtakes
     }

@@ -137,7 +137,7 @@ impl Node {
     }
 
     /// Records that a client was redirected to another leader.
-    pub fn sends_on(&self) {
+    pub fn note_redirect(&self) {
         self.redirected_ms.store(self.clock.now().mono_ms, Ordering::Relaxed);
     }
 

@@ -10,7 +10,7 @@ use ottla_base::errors::KafkaError;
 use ottla_base::sync::Mutex;
 use ottla_os::socket::Remembered;
 use ottla_replication::partition::Acks;
-use ottla_replication::progress::{Pace, ReplicaHealth, Stale, Verdict, patience_ms};
+use ottla_replication::progress::{Pace, ReplicaHealth, Stale, Verdict, stall_timeout_ms};
 use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -97,10 +97,10 @@ impl Progress {
 
 impl Node {
     /// Returns the error for a producer, if `replica` must not take its records.
-    pub fn refusal(&self, replica: &Replica, acks: Acks) -> Option<KafkaError> {
+    pub fn rejection(&self, replica: &Replica, acks: Acks) -> Option<KafkaError> {
         let directories = self.replicas.directories();
         let is_troubled = self.progress.is_cut_off() || directories.metadata_waits() || directories.any_hung();
-        is_troubled.then(|| self.standing(replica).refusal(acks)).flatten()
+        is_troubled.then(|| self.standing(replica).rejection(acks)).flatten()
     }
 
     /// Returns the disk, metadata and follower conditions that decide whether `replica` may accept records.
@@ -113,13 +113,13 @@ impl Node {
             metadata_waits: directories.metadata_waits(),
             is_cut_off: self.progress.is_cut_off(),
             unfollowed_ms: replica.followed_ms().map(|at_ms| self.clock.now().mono_ms.saturating_sub(at_ms)),
-            patience_ms: self.patience_ms() + u64::try_from(fetch_wait_ms).unwrap_or(0),
+            stall_timeout_ms: self.stall_timeout_ms() + u64::try_from(fetch_wait_ms).unwrap_or(0),
         }
     }
 
     /// Returns the timeout after which a disk or a follower counts as unresponsive.
-    pub fn patience_ms(&self) -> u64 {
-        patience_ms(u64::try_from(self.config.controller.broker_session_timeout_ms).unwrap_or(0))
+    pub fn stall_timeout_ms(&self) -> u64 {
+        stall_timeout_ms(u64::try_from(self.config.controller.broker_session_timeout_ms).unwrap_or(0))
     }
 
     /// Whether this broker redirects its clients, because it may have been replaced as leader without knowing.

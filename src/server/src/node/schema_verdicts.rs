@@ -51,11 +51,11 @@ pub struct Question {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Accepted,
-    Refused(Arc<str>),
+    Rejected(Arc<str>),
     Unavailable(Arc<str>),
 }
 
-/// The duty to ask the registry, and to call [`SchemaVerdicts::answered`].
+/// The duty to ask the registry, and to call [`SchemaVerdicts::on_response`].
 #[derive(Debug)]
 pub struct Lookup {
     pub not_before: Instant,
@@ -124,7 +124,7 @@ impl SchemaVerdicts {
     }
 
     /// Ends a look-up for which the registry was asked at `asked`.
-    pub fn answered(&self, question: Question, _lookup: Lookup, asked: Instant, verdict: Verdict) {
+    pub fn on_response(&self, question: Question, _lookup: Lookup, asked: Instant, verdict: Verdict) {
         let mut verdicts = self.verdicts.lock();
         verdicts.pending.remove(&question);
         let is_accepted = |(before, verdict): &(Instant, Verdict)| {
@@ -136,10 +136,10 @@ impl SchemaVerdicts {
         }
         if verdicts.known.len() >= VERDICTS_MAX {
             // Evict rejections first, so that a producer of random ids does not affect the others.
-            let mut room = VERDICTS_MAX * 3 / 4;
+            let mut remaining = VERDICTS_MAX * 3 / 4;
             verdicts.known.retain(|_, known| {
-                let stays = room > 0 && is_accepted(known);
-                room -= usize::from(stays);
+                let stays = remaining > 0 && is_accepted(known);
+                remaining -= usize::from(stays);
                 stays
             });
         }
@@ -213,9 +213,9 @@ mod tests {
         }
     }
 
-    fn answer(cache: &SchemaVerdicts, id: usize, now: Instant, verdict: Verdict) {
+    fn respond(cache: &SchemaVerdicts, id: usize, now: Instant, verdict: Verdict) {
         let lookup = cache.get(&question(id), now, now).1.expect("a look-up is due");
-        cache.answered(question(id), lookup, now, verdict);
+        cache.on_response(question(id), lookup, now, verdict);
     }
 
     #[test]
@@ -223,11 +223,11 @@ mod tests {
         let cache = SchemaVerdicts::default();
         let start = Instant::now();
         let get = |age| cache.get(&question(1), start + age, start + age);
-        answer(&cache, 1, start, Verdict::Accepted);
+        respond(&cache, 1, start, Verdict::Accepted);
         assert!(matches!(get(REFRESH_TIME - MS), (Known::Verdict(Verdict::Accepted), None)));
         let (Known::Verdict(Verdict::Accepted), Some(refresh)) = get(REFRESH_TIME) else { panic!("no refresh") };
         assert!(matches!(get(REFRESH_TIME), (Known::Verdict(Verdict::Accepted), None)));
-        cache.answered(question(1), refresh, start + REFRESH_TIME, Verdict::Unavailable("down".into()));
+        cache.on_response(question(1), refresh, start + REFRESH_TIME, Verdict::Unavailable("down".into()));
         assert!(matches!(get(ACCEPTED_TIME_MAX - MS), (Known::Verdict(Verdict::Accepted), Some(_))));
         assert!(matches!(get(ACCEPTED_TIME_MAX), (Known::Pending(..), None)));
     }
@@ -236,8 +236,8 @@ mod tests {
     fn a_rejection_applies_only_to_requests_that_had_already_arrived() {
         let cache = SchemaVerdicts::default();
         let start = Instant::now();
-        answer(&cache, 1, start, Verdict::Refused("no".into()));
-        assert!(matches!(cache.get(&question(1), start, start + MS), (Known::Verdict(Verdict::Refused(_)), None)));
+        respond(&cache, 1, start, Verdict::Rejected("no".into()));
+        assert!(matches!(cache.get(&question(1), start, start + MS), (Known::Verdict(Verdict::Rejected(_)), None)));
         let (Known::Pending(..), Some(lookup)) = cache.get(&question(1), start + MS, start + MS) else {
             panic!("no look-up")
         };
@@ -248,8 +248,8 @@ mod tests {
     fn random_ids_are_bounded_and_displace_no_acceptance() {
         let cache = SchemaVerdicts::default();
         let start = Instant::now();
-        answer(&cache, 0, start, Verdict::Accepted);
-        (1..=VERDICTS_MAX).for_each(|id| answer(&cache, id, start, Verdict::Refused("no".into())));
+        respond(&cache, 0, start, Verdict::Accepted);
+        (1..=VERDICTS_MAX).for_each(|id| respond(&cache, id, start, Verdict::Rejected("no".into())));
         assert!(cache.verdicts.lock().known.len() < VERDICTS_MAX);
         let later = start + MS;
         let started = (1..=2 * LOOKUPS_MAX).filter_map(|id| cache.get(&question(id), later, later).1);
@@ -261,8 +261,8 @@ mod tests {
     fn expired_verdicts_are_freed() {
         for count in [10, 100] {
             let (cache, start) = (SchemaVerdicts::default(), Instant::now());
-            (1..=count).for_each(|id| answer(&cache, id, start, Verdict::Accepted));
-            answer(&cache, 0, start + MS, Verdict::Accepted);
+            (1..=count).for_each(|id| respond(&cache, id, start, Verdict::Accepted));
+            respond(&cache, 0, start + MS, Verdict::Accepted);
             cache.expire(start + ACCEPTED_TIME_MAX);
             let verdicts = cache.verdicts.lock();
             assert!(verdicts.known.contains_key(&question(0)) && verdicts.known.capacity() < 8);

@@ -69,7 +69,7 @@ impl SpillFile {
         let stalled = directories.stalled_ids();
         let is_usable = |directory: &usize| {
             !directories.is_offline(*directory)
-                && !directories.space(*directory).is_lacking()
+                && !directories.space(*directory).is_short_of_space()
                 && !stalled.contains(&directories.all()[*directory].id)
         };
         let mut current = self.open.lock();

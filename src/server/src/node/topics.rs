@@ -37,7 +37,7 @@ pub struct Creating {
     pub for_streams: StreamsTopics,
     pub(crate) first_use: FirstUse,
     /// Whether the last request to the controller got no response.
-    is_unanswered: AtomicBool,
+    awaits_response: AtomicBool,
     /// The latest attempt to make each internal topic.
     internal: Mutex<BTreeMap<String, Attempt>>,
 }
@@ -113,7 +113,7 @@ impl Node {
     pub async fn wait_for_existing_topics(&self) {
         let wait = self.creation_wait();
         let decided = self.controller.last_decided(wait).await;
-        self.creating.is_unanswered.store(decided.is_err(), Ordering::Relaxed);
+        self.creating.awaits_response.store(decided.is_err(), Ordering::Relaxed);
         if let Ok(offset) = decided {
             // After a timeout, the caller treats these topics as missing, and the client retries.
             let _ = time::timeout(wait, self.metadata.wait_applied(offset)).await;
@@ -121,7 +121,7 @@ impl Node {
     }
 
     fn creation_wait(&self) -> Duration {
-        match self.creating.is_unanswered.load(Ordering::Relaxed) {
+        match self.creating.awaits_response.load(Ordering::Relaxed) {
             true => self.config.waits.topic_creation_after_timeout,
             false => self.config.waits.topic_creation,
         }
@@ -287,8 +287,8 @@ impl Creating {
     ) -> Result<Response, ApiError> {
         let request = Request::CreateTopics(CreateTopics { topics, validate_only: false });
         let result = controller.request_for(sender, request, timeout_ms).await;
-        let is_unanswered = matches!(&result, Err(error) if error.error == KafkaError::RequestTimedOut);
-        self.is_unanswered.store(is_unanswered, Ordering::Relaxed);
+        let awaits_response = matches!(&result, Err(error) if error.error == KafkaError::RequestTimedOut);
+        self.awaits_response.store(awaits_response, Ordering::Relaxed);
         result
     }
 

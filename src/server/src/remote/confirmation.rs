@@ -51,7 +51,7 @@ impl RemoteLogManager {
                 }
             };
             match self.presence(&segment).await {
-                Ok(Presence::Whole) => tasks.seen.lock().insert(segment.key.id),
+                Ok(Presence::Complete) => tasks.seen.lock().insert(segment.key.id),
                 Ok(_) => missing.insert(segment.key.id),
                 Err(error) => break Err(error),
             };
@@ -93,7 +93,7 @@ impl RemoteLogManager {
                 continue;
             }
             match self.conclusive_presence(&segment).await? {
-                Presence::Whole => offsets.remove(held),
+                Presence::Complete => offsets.remove(held),
                 // The URL may lead to another store than the one that got the copy.
                 Presence::Absent if !self.check_deletion(&segment).await? => {}
                 // That is also the result for an encrypted copy, and for a 403 on some of its objects.
@@ -168,7 +168,7 @@ impl RemoteLogManager {
         let mut is_forbidden = false;
         for segment in &samples {
             match self.store.presence(segment).await? {
-                Presence::Whole | Presence::Incomplete => return Ok(()),
+                Presence::Complete | Presence::Incomplete => return Ok(()),
                 presence => is_forbidden |= presence == Presence::Forbidden,
             }
         }

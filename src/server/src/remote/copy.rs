@@ -112,8 +112,9 @@ impl RemoteLogManager {
         let log = Arc::clone(&replica.view().log);
         let start = segment.offsets.start;
         let check = move || {
-            let damage = log.closed_segments(start).next().map(|closed| log.first_damage(&closed)).transpose()?;
-            Result::Ok(damage.flatten().and_then(|offset| log.verify(offset).err()))
+            let corruption =
+                log.closed_segments(start).next().map(|closed| log.first_corruption(&closed)).transpose()?;
+            Result::Ok(corruption.flatten().and_then(|offset| log.verify(offset).err()))
         };
         let Some(error) = tokio::task::spawn_blocking(check).await?? else { return Ok(()) };
         self.replicas.report_read(replica, &error);

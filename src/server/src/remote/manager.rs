@@ -259,7 +259,7 @@ impl RemoteLogManager {
                 let view = log.snapshot();
                 let tiered = TieredLog { log: &view, remote: &remote };
                 log.set_copied_end(tiered.confirmed_end(&tasks.seen.lock()));
-                match tiered.mending() {
+                match tiered.next_repair() {
                     Some(Repair::Epochs(older)) => log.restore_epochs(&older)?,
                     Some(Repair::Start(offset)) => drop(log.increment_log_start_offset(offset)?),
                     Some(Repair::Impossible) => return Err(no_segment(view.log_start_offset)),

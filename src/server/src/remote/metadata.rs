@@ -108,9 +108,9 @@ pub(super) async fn list_offset(
     let topics = vec![ListOffsetsTopic { name: ottla_client::text(topic), partitions: vec![partition] }];
     let response =
         brokers.ask(leader, &ListOffsetsRequest { replica_id, topics, ..Default::default() }, 8..=11).await?;
-    let answer =
+    let reply =
         response.topics.first().and_then(|topic| topic.partitions.first()).ok_or(KafkaError::UnknownServerError)?;
-    check(answer.error_code).map(|()| answer.offset)
+    check(reply.error_code).map(|()| reply.offset)
 }
 
 impl RemoteLogMetadata {
@@ -140,7 +140,7 @@ impl RemoteLogMetadata {
             Request::CreateTopics(CreateTopics { topics: vec![self.to_create.clone()], validate_only: false });
         let failure = match controller.request_and_apply(request, CREATION_MS_MAX).await {
             Ok(Response::CreateTopics(mut created)) => created.pop().map(|topic| topic.error),
-            answer => answer.err(),
+            response => response.err(),
         };
         let failure = failure.filter(|it| it.is_failure() && it.error != KafkaError::TopicAlreadyExists);
         failure.map_or(Ok(()), |failure| Err(Error(format!("{TOPIC} cannot be created: {failure}"))))
@@ -329,9 +329,9 @@ impl RemoteLogMetadata {
         let mut response = self.brokers.ask(leader.0, &request, 13..=17).await?;
         check(response.error_code)?;
         // A throttled response has no partitions.
-        let answer =
+        let reply =
             response.responses.pop().and_then(|mut it| it.partitions.pop()).ok_or(KafkaError::RequestTimedOut)?;
-        check(answer.error_code).map(|()| answer.records.unwrap_or_default())
+        check(reply.error_code).map(|()| reply.records.unwrap_or_default())
     }
 }
 

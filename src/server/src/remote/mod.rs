@@ -26,5 +26,5 @@ mod topic_deletion;
 
 pub use fetch::{Loads, Source};
 pub use manager::{Parts, RemoteLogManager};
-pub use metadata_guard::metadata_refusal;
+pub use metadata_guard::metadata_rejection;
 pub use timestamp_search::Search;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use ottla_base::work_memory::Denied;
 use ottla_storage::log::{AbortedTxn, LogSnapshot};
 use ottla_storage::remote_log::{
-    AbortSearch, Continuation, Cut, Loaded, Part, Place, RemoteSegment, RemoteSegments, Span, TieredLog, Window,
+    AbortSearch, Continuation, Loaded, Parsed, Part, Place, RemoteSegment, RemoteSegments, Span, TieredLog, Window,
     loading_bytes,
 };
 use ottla_store::{Error, Index, Manifest, Result};
@@ -93,7 +93,7 @@ impl RemoteLogManager {
             let held_bytes = Span::new(&part, 0, size, manifest.chunk_bytes()).map_or(0, |span| span.held_bytes());
             let bytes = loading_bytes(held_bytes, after.as_ref());
             if !self.windows.lock().grow(place, bytes, self.clock.now().mono_ms) {
-                return Ok(Loaded::NoRoom(bytes, after));
+                return Ok(Loaded::NoMemory(bytes, after));
             }
         }
         let (mut window, _oversized) =
@@ -167,14 +167,14 @@ impl RemoteLogManager {
                     bytes = [bytes, more].concat().into();
                 }
             }
-            match Window::cut(part, position, is_exact, bytes.clone())? {
-                Cut::Window(mut window) => {
+            match Window::parse(part, position, is_exact, bytes.clone())? {
+                Parsed::Window(mut window) => {
                     window.held_bytes += skipped_bytes;
                     window.next.chunk_bytes = manifest.chunk_bytes();
                     self.too_large.lock().shift_remove(&(segment.key.id, part.offsets.start));
                     return Ok((window, oversized));
                 }
-                Cut::Needs(next) => {
+                Parsed::Needs(next) => {
                     // A slice would hold the whole chunk while the next one is loaded.
                     bytes = Bytes::copy_from_slice(&bytes[(next.start - position) as usize..]);
                     let needed = (next.end - next.start) as usize;

@@ -51,7 +51,7 @@ impl RemoteLogManager {
 
     /// Succeeds if the store is verified, a segment `is_enough`, or the cluster has no foreign segment to sample.
     async fn verify_store(&self, key: Key, is_sample: Filter<'_>, is_enough: Filter<'_>) -> Result<()> {
-        let mut lacking = None;
+        let mut missing = None;
         for reads_all in [false, true] {
             if self.is_verified.load(Ordering::Relaxed) {
                 return Ok(());
@@ -68,9 +68,9 @@ impl RemoteLogManager {
                     return Ok(());
                 }
             }
-            lacking = samples.into_iter().next();
+            missing = samples.into_iter().next();
         }
-        let Some(segment) = lacking else { return Ok(()) };
+        let Some(segment) = missing else { return Ok(()) };
         if self.store.is_accepted().await? {
             self.is_verified.store(true, Ordering::Relaxed);
             return Ok(());

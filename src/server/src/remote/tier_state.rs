@@ -109,7 +109,7 @@ impl RemoteLogManager {
         let epochs = epochs.ok_or_else(|| Error("its leader epochs are corrupt".to_owned()))?;
         let producers = self.index(segment, Index::ProducerSnapshot).await?;
         let replica = Arc::clone(replica);
-        let begin = move || replica.start_behind_remote(&asked, start..end, (epochs, &producers));
+        let begin = move || replica.start_after_remote(&asked, start..end, (epochs, &producers));
         Ok(tokio::task::spawn_blocking(begin).await??)
     }
 }

@@ -18,7 +18,7 @@ use super::manager::{self, ReplicaManager};
 use super::{Key, Replica, log_config};
 use crate::time;
 use ottla_storage::log::cleaner::{AbortFlag, Candidate, CleanError, Cleaning};
-use ottla_storage::log::{Damage, ReadError, StorageError};
+use ottla_storage::log::{Impact, ReadError, StorageError};
 use ottla_storage::log_dirs::space::may_use_margin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -231,7 +231,7 @@ fn due_part(manager: &Arc<ReplicaManager>, replica: &Arc<Replica>, again: &mut b
     });
     let candidate = match candidate {
         Ok(candidate) => candidate,
-        Err(ReadError::Storage(error)) if error.damage() != Damage::Log => {
+        Err(ReadError::Storage(error)) if error.impact() != Impact::Log => {
             manager.report(replica, &error);
             *again = true;
             return None;
@@ -287,7 +287,7 @@ impl Job {
             Ok(()) => {
                 manager.set_cleaned(&self.replica, self.cleaning.end_offset(), Some(&self.cleaning.abort_flag()));
                 state.on_pass(self.key, self.cleaning.end_offset(), self.cleaning.candidate().first_uncleanable_offset);
-                self.tell(took_ms);
+                self.log_stats(took_ms);
             }
             Err(CleanError::Aborted) => {}
             Err(CleanError::Storage(error)) if error.is_disk_full() => {
@@ -318,26 +318,26 @@ impl Job {
         let directory = manager.directories().index_of(self.replica.directory());
         let (space, log_dir) = (manager.directories().space(directory), manager.directories().path(directory));
         loop {
-            let mut has_room = true;
+            let mut has_space = true;
             let mut has_removed = false;
-            let mut goes_on = |bytes| {
+            let mut continues = |bytes| {
                 // Start a margin early, because producers keep writing while the files are removed.
                 if space.measure().is_some_and(|volume| !volume.admits_copy(volume.margin_bytes)) {
                     let is_admitted = || may_use_margin(&self.replica.topic) || space.admits_compaction();
                     if !std::mem::replace(&mut has_removed, true) || !is_admitted() {
                         manager.effects.remove_now(log_dir, log_dir);
-                        has_room = is_admitted();
+                        has_space = is_admitted();
                     }
                 }
-                has_room && pace(manager, &abort, bytes)
+                has_space && pace(manager, &abort, bytes)
             };
-            match self.cleaning.work(&mut goes_on) {
-                Err(CleanError::Aborted) if !has_room => {
+            match self.cleaning.work(&mut continues) {
+                Err(CleanError::Aborted) if !has_space => {
                     return Err(CleanError::Storage(StorageError::DiskFull { path: manager.path_of(&self.replica) }));
                 }
                 // The new files are in place, but their directory has not been synced yet.
                 Err(CleanError::Sync(error))
-                    if error.damage() == Damage::None && !manager.cleaner.stopping.load(Ordering::Acquire) =>
+                    if error.impact() == Impact::None && !manager.cleaner.stopping.load(Ordering::Acquire) =>
                 {
                     std::thread::sleep(Duration::from_millis(SLEEP_MS_MAX));
                     continue;
@@ -373,7 +373,7 @@ impl Job {
     }
 
     /// Logs the statistics in Kafka's words (`CleanerThread.recordStats`).
-    fn tell(&self, took_ms: u64) {
+    fn log_stats(&self, took_ms: u64) {
         let stats = self.cleaning.stats();
         let mb = |bytes: u64| bytes as f64 / (1 << 20) as f64;
         let seconds = (took_ms.max(1)) as f64 / 1000.0;

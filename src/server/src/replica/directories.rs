@@ -21,7 +21,7 @@ use ottla_storage::log::{FileCache, StorageError};
 pub use ottla_storage::log_dirs::Outcome;
 use ottla_storage::log_dirs::checkpoints::CleanShutdown;
 use ottla_storage::log_dirs::space::may_use_margin;
-use ottla_storage::log_dirs::{LogDirScan, LogDirs, has_room};
+use ottla_storage::log_dirs::{LogDirScan, LogDirs, has_space};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -152,12 +152,12 @@ impl Directories {
     }
 
     /// Whether any directory is low on disk space or full.
-    pub fn any_lacking(&self) -> bool {
-        self.spaces.iter().any(|space| space.is_lacking())
+    pub fn any_short_of_space(&self) -> bool {
+        self.spaces.iter().any(|space| space.is_short_of_space())
     }
 
     /// Whether the directory of `replica` has too little disk space to accept its records.
-    pub fn lacks_space_for(&self, replica: &Replica) -> bool {
+    pub fn is_short_of_space_for(&self, replica: &Replica) -> bool {
         let space = self.space(self.index_of(replica.directory()));
         space.is_full() || (space.is_short() && !may_use_margin(&replica.topic))
     }
@@ -319,10 +319,10 @@ impl Directories {
                 continue;
             }
             let path = self.path(directory);
-            match has_room(storage, path) {
+            match has_space(storage, path) {
                 Ok(()) => {
-                    if self.state.lock().on_room(path) {
-                        space.on_room();
+                    if self.state.lock().on_space_available(path) {
+                        space.on_space_available();
                         info!(
                             target: "kafka.server.LogDirFailureChannel",
                             "Log directory {} has free disk space again",

@@ -233,7 +233,7 @@ impl EffectRunner {
                 has_fired.store(true, Ordering::Release);
                 owner.on_flush_due(key);
             };
-            this.tell_owner_with_permit(key, flush).await;
+            this.notify_owner_with_permit(key, flush).await;
         };
         self.runtime.spawn(timer).abort_handle()
     }
@@ -243,16 +243,16 @@ impl EffectRunner {
         let this = Arc::clone(self);
         self.runtime.spawn(async move {
             time::sleep(JOIN_CHECK_INTERVAL).await;
-            this.tell_owner_with_permit(key, move |owner| owner.on_join_check_due(key)).await;
+            this.notify_owner_with_permit(key, move |owner| owner.on_join_check_due(key)).await;
         });
     }
 
     /// Makes a call that locks a partition. That may be waiting for its disk, so the call counts as one of its
     /// directory's syncs.
-    async fn tell_owner_with_permit(&self, key: Key, f: impl FnOnce(Arc<dyn LogOwner>) + Send + 'static) {
+    async fn notify_owner_with_permit(&self, key: Key, f: impl FnOnce(Arc<dyn LogOwner>) + Send + 'static) {
         let directory = self.owner().and_then(|owner| owner.sync_target(key)).map(|(directory, _)| directory);
         let permit = self.sync_permits(directory).acquire_owned().await;
-        self.tell_owner(move |owner| {
+        self.notify_owner(move |owner| {
             let _permit = permit;
             f(owner);
         });
@@ -339,7 +339,7 @@ impl EffectRunner {
 
     /// Reports that the log of `key` is offline. The caller holds the partition's lock, so another thread handles it.
     pub fn log_went_offline(&self, key: Key) {
-        self.tell_owner(move |owner| owner.on_offline(key));
+        self.notify_owner(move |owner| owner.on_offline(key));
     }
 
     /// Notifies the listener that followers have advanced the high watermark of a coordinator's partition.
@@ -356,7 +356,7 @@ impl EffectRunner {
     }
 
     /// Runs `f` on the blocking pool, unless the owner is gone by then.
-    pub(super) fn tell_owner(&self, f: impl FnOnce(Arc<dyn LogOwner>) + Send + 'static) {
+    pub(super) fn notify_owner(&self, f: impl FnOnce(Arc<dyn LogOwner>) + Send + 'static) {
         let owner = self.owner.get().cloned();
         self.runtime.spawn_blocking(move || owner.as_ref().and_then(Weak::upgrade).map(f));
     }

@@ -45,13 +45,13 @@ pub struct Actor<S: Handle> {
     state: DiskMutex<S>,
     inbox: Mutex<Inbox<S::Message>>,
     capacity: usize,
-    room: Notify,
+    has_capacity: Notify,
 }
 
 impl<S: Handle> Actor<S> {
     pub fn new(state: S, capacity: usize) -> Actor<S> {
         let inbox = Mutex::new(Inbox { messages: VecDeque::new(), bytes: 0 });
-        Actor { state: DiskMutex::new(state), inbox, capacity, room: Notify::new() }
+        Actor { state: DiskMutex::new(state), inbox, capacity, has_capacity: Notify::new() }
     }
 
     /// Enqueues `message`, and drains the inbox unless another thread is doing so. Returns the message if the inbox is
@@ -78,14 +78,14 @@ impl<S: Handle> Actor<S> {
     /// Like [`Actor::try_send`], but waits while the inbox is full.
     pub async fn send(&self, mut message: S::Message) {
         loop {
-            let room = self.room.notified();
+            let has_capacity = self.has_capacity.notified();
             match self.try_send(message) {
                 Ok(()) => return,
                 Err(back) => message = back,
             }
             // The caller itself may have filled the inbox without draining it.
             self.drain();
-            room.await;
+            has_capacity.await;
         }
     }
 
@@ -106,7 +106,7 @@ impl<S: Handle> Actor<S> {
         {
             state.handle(&mut self.next_group());
             drop(state);
-            self.room.notify_waiters();
+            self.has_capacity.notify_waiters();
         }
     }
 

@@ -21,7 +21,7 @@ const TIMEOUT_MS: i32 = 10_000;
 /// The retry backoff, as in `AlterPartitionManager`.
 const RETRY: Duration = Duration::from_millis(50);
 
-type Answer = Result<AlteredPartition, KafkaError>;
+type AlterResult = Result<AlteredPartition, KafkaError>;
 
 /// Sends the leaders' ISR proposals to the controller, until dropped.
 pub async fn run(node_id: i32, replicas: Arc<ReplicaManager>, controller: Arc<ControllerHandle>) {
@@ -32,12 +32,12 @@ pub async fn run(node_id: i32, replicas: Arc<ReplicaManager>, controller: Arc<Co
             broker_epoch: controller.broker_epoch(),
             partitions: proposals.iter().map(|(key, proposal)| asked(*key, proposal)).collect(),
         });
-        let mut answers: BTreeMap<Key, Answer> = BTreeMap::new();
+        let mut responses: BTreeMap<Key, AlterResult> = BTreeMap::new();
         // The controller chose the eligible leaders by the `min.insync.replicas` of that moment. This node must apply
         // the same value before it acknowledges writes with the new ISR.
         let failure = match controller.request_until_applied(request, TIMEOUT_MS).await {
             Ok(Response::AlterPartition(results)) => {
-                answers.extend(results.into_iter().map(|r| ((r.topic_id, r.partition), r.result)));
+                responses.extend(results.into_iter().map(|r| ((r.topic_id, r.partition), r.result)));
                 KafkaError::UnknownServerError
             }
             Ok(_) => KafkaError::UnknownServerError,
@@ -48,7 +48,7 @@ pub async fn run(node_id: i32, replicas: Arc<ReplicaManager>, controller: Arc<Co
         off_worker(|| {
             for (key, proposal) in proposals {
                 is_asked_again |=
-                    apply(node_id, &replicas, key, proposal, answers.remove(&key).unwrap_or(Err(failure)));
+                    apply(node_id, &replicas, key, proposal, responses.remove(&key).unwrap_or(Err(failure)));
             }
         });
         if is_asked_again {
@@ -58,22 +58,22 @@ pub async fn run(node_id: i32, replicas: Arc<ReplicaManager>, controller: Arc<Co
 }
 
 /// Passes the controller's response to a leader. Returns whether its proposal has been queued again.
-fn apply(node_id: i32, replicas: &ReplicaManager, key: Key, proposal: IsrProposal, answer: Answer) -> bool {
+fn apply(node_id: i32, replicas: &ReplicaManager, key: Key, proposal: IsrProposal, response: AlterResult) -> bool {
     let Some(replica) = replicas.get(key.0, key.1) else { return false };
-    if answer == Err(KafkaError::NewLeaderElected) && proposal.isr.iter().all(|(id, _)| *id != node_id) {
+    if response == Err(KafkaError::NewLeaderElected) && proposal.isr.iter().all(|(id, _)| *id != node_id) {
         replicas.effects.metrics.handovers.mark(1);
         let name = directory_name(&replica);
         tracing::warn!(
             "Gave up the leadership of {name}, because no in-sync follower can reach this broker. Another replica \
              leads now. Check the network to this broker's inter-broker listener."
         );
-    } else if let Err(error) = &answer {
+    } else if let Err(error) = &response {
         replicas.effects.metrics.failed_isr_updates.mark(1);
         tracing::info!("Failed to alter partition {}-{} because of {}", replica.topic, key.1, error.name());
     }
     let hangs = replicas.directories().hangs_for(&replica);
     let deliver = move |replicas: &ReplicaManager| {
-        let is_asked_again = replica.on_isr_answered(&proposal, answer) == ProposalFate::Again;
+        let is_asked_again = replica.on_isr_response(&proposal, response) == ProposalFate::Again;
         if is_asked_again {
             replicas.effects.isr_proposals.add_again(key, proposal);
         }

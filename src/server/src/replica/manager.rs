@@ -1,6 +1,6 @@
 //! All replicas of this node (Kafka's `ReplicaManager` and `LogManager`). This file has the state and the look-ups.
 //!
-//! The jobs are in `manager/`: `roles` (leader or follower), `opening` and `refusals` (logs), `placement` (which
+//! The jobs are in `manager/`: `roles` (leader or follower), `opening` and `rejections` (logs), `placement` (which
 //! directory), `future_logs` (moves), `deletion` (deleted topics, strays), `failures` (failed and full disks),
 //! `log_events`, `settings`, `retention`, `hung` (directories that do not respond), `checks` and `repair` (of lost
 //! offsets), `checkpointing`, `cleaned` (the cleaner's checkpoint), `leftovers` (failed renames), `lookups` (by
@@ -68,7 +68,7 @@ mod log_events;
 mod lookups;
 mod opening;
 mod placement;
-mod refusals;
+mod rejections;
 mod repair;
 mod retention;
 mod roles;

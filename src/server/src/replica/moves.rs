@@ -80,7 +80,7 @@ fn carry_out(manager: &Arc<ReplicaManager>, this: &Arc<Move>) {
             MoveError::Target(error) => error.passes(),
             // The source log may just have been closed. The code that serves it decides whether its disk has failed.
             MoveError::Source(error) => !matches!(error, ReadError::Corrupt { .. } | ReadError::Lost { .. }),
-            MoveError::Refused(_) => false,
+            MoveError::Rejected(_) => false,
         };
         if let (false, MoveError::Source(error)) = (passes, &error) {
             manager.report_read(&this.replica, error);
@@ -165,7 +165,7 @@ impl ReplicaManager {
         let mut guard = this.future.lock();
         match self.open_future(this, &mut guard) {
             Ok(()) => {}
-            Err(MoveError::Refused(reason)) => {
+            Err(MoveError::Rejected(reason)) => {
                 // The log belongs to another topic of this name, or cannot be recovered, so the copy starts over.
                 tracing::warn!(
                     "Cannot use the future log {}: {reason}. It is deleted, and the move starts again from the \

@@ -132,13 +132,13 @@ impl State {
             self.effects.changes.mark();
         }
         let high_watermark = self.partition.log().high_watermark();
-        if let Some(told) = &mut self.coordinator_high_watermark
-            && std::mem::replace(told, high_watermark) < high_watermark
+        if let Some(reported) = &mut self.coordinator_high_watermark
+            && std::mem::replace(reported, high_watermark) < high_watermark
         {
             self.effects.coordinator_replicated(self.key);
         }
         if self.producers.set(self.partition.log().producer_count()) {
-            self.effects.tell_owner(|owner| owner.on_too_many_producers());
+            self.effects.notify_owner(|owner| owner.on_too_many_producers());
         }
         if let Some(proposal) = self.partition.take_isr_proposal() {
             self.effects.isr_proposals.add(self.key, proposal);
@@ -175,12 +175,12 @@ impl State {
     /// transaction markers may use the margin.
     fn admit(&self, bytes: usize, origin: AppendOrigin, now: Now) -> Result<(), StorageError> {
         let fits = self.space.charge(bytes, now.mono_ms) || self.may_use_margin || origin == AppendOrigin::Coordinator;
-        if fits && !self.space.is_full() { Ok(()) } else { Err(self.no_room()) }
+        if fits && !self.space.is_full() { Ok(()) } else { Err(self.no_space()) }
     }
 
     /// Returns the error for an append that is rejected for lack of disk space. It is not reported as a disk failure,
     /// because no write has failed.
-    fn no_room(&self) -> StorageError {
+    fn no_space(&self) -> StorageError {
         StorageError::DiskFull { path: self.partition.log().dir() }
     }
 
@@ -190,8 +190,8 @@ impl State {
         let bytes = self.partition.copy_bytes_left();
         match self.space.admits_repair(bytes.max(fetched_bytes), self.may_use_margin) {
             true => Ok(()),
-            false if bytes <= fetched_bytes => Err(AppendError::from(self.no_room()).into()),
-            false => Err(FollowError::Log(LogError::Refused(format!(
+            false if bytes <= fetched_bytes => Err(AppendError::from(self.no_space()).into()),
+            false => Err(FollowError::Log(LogError::Rejected(format!(
                 "{} has to be copied again, which needs {bytes} more bytes of disk space. The replica stays out of the \
                  ISR. Free disk space. Or, if the other replicas are intact and in sync, stop this broker, remove that \
                  directory and start it again",
@@ -206,7 +206,7 @@ impl State {
         if now.is_repairing && !before.is_repairing {
             self.effects.moved_followers.add(self.key, ());
         }
-        self.effects.metrics.truncations_refused.mark((now.refuses_truncation && !before.refuses_truncation).into());
+        self.effects.metrics.truncations_rejected.mark((now.refuses_truncation && !before.refuses_truncation).into());
         self.effects.log_reports.add(self.key, report.clone());
         self.reported = report;
     }
@@ -227,7 +227,7 @@ impl State {
         end.saturating_sub(log.flushed_end_offset()) < log.config().flush_messages
     }
 
-    fn answer(&mut self, done: Vec<(ProduceToken, AppendResult)>) {
+    fn respond(&mut self, done: Vec<(ProduceToken, AppendResult)>) {
         for (token, result) in done {
             match result {
                 Ok(info) if !self.is_flushed_enough(info.last_offset + 1) => {
@@ -253,9 +253,9 @@ impl State {
     }
 
     /// Completes `done` and the appends that are flushed now: a sync has succeeded, or `flush.messages` has changed.
-    fn answer_flushed(&mut self, done: Vec<(ProduceToken, AppendResult)>) {
+    fn respond_flushed(&mut self, done: Vec<(ProduceToken, AppendResult)>) {
         self.publish();
-        self.answer(done);
+        self.respond(done);
         for (end, token, info) in std::mem::take(&mut self.unflushed) {
             if self.is_flushed_enough(end) {
                 let _ = token.send(Ok(info));
@@ -266,8 +266,8 @@ impl State {
     }
 
     /// Completes `done`, and fails the appends that wait for a sync, because the replica is leaving service.
-    fn answer_unflushed(&mut self, done: Vec<(ProduceToken, AppendResult)>) {
-        self.answer(done);
+    fn respond_unflushed(&mut self, done: Vec<(ProduceToken, AppendResult)>) {
+        self.respond(done);
         for (_, token, _) in self.unflushed.drain(..) {
             let _ = token.send(Err(AppendFailure::NotLeader));
         }
@@ -294,9 +294,9 @@ impl State {
         self.report(&done);
         // Publish first, so that acknowledged records are readable.
         self.publish();
-        self.answer(done);
+        self.respond(done);
         if self.partition.log().is_offline() {
-            self.answer_unflushed(Vec::new());
+            self.respond_unflushed(Vec::new());
         }
     }
 
@@ -315,9 +315,9 @@ impl State {
         for (token, result) in done {
             let _ = token.send(result);
         }
-        if let Some(told) = &mut self.coordinator_high_watermark {
+        if let Some(reported) = &mut self.coordinator_high_watermark {
             // The coordinator gets this high watermark with the result.
-            *told = self.partition.log().high_watermark();
+            *reported = self.partition.log().high_watermark();
         }
         let result = result.try_recv().unwrap_or(Err(AppendFailure::NotLeader));
         let needs_sync = result.as_ref().is_ok_and(|info| !self.is_flushed_enough(info.last_offset + 1));
@@ -344,14 +344,14 @@ impl State {
             Err(error) => {
                 // The record is in the log, so its coordinator must not continue as if it had been rejected.
                 let done = self.partition.fail();
-                self.answer_unflushed(done);
+                self.respond_unflushed(done);
                 self.effects.report(self.key, &error);
                 return Err(error);
             }
         };
         let now = self.clock.now();
         let done = self.partition.on_flushed(request.token(), now);
-        self.answer_flushed(done);
+        self.respond_flushed(done);
         Ok(())
     }
 
@@ -622,7 +622,7 @@ impl Replica {
             let done = state.partition.on_follower_fetch(fetch, now);
             state.schedule_join_check(now);
             state.publish();
-            state.answer(done);
+            state.respond(done);
             let presence = state.partition.let_follower_idle(fetch);
             self.idle_followers.on_fetch(fetch.broker, origin, presence.clone());
             presence
@@ -637,18 +637,18 @@ impl Replica {
             state.is_join_check_scheduled = false;
             state.schedule_join_check(now);
             state.publish();
-            state.answer(done);
+            state.respond(done);
         });
     }
 
     /// Handles the controller's response to an ISR proposal, or the absence of one.
-    pub fn on_isr_answered(
+    pub fn on_isr_response(
         &self,
         proposal: &IsrProposal,
-        answer: Result<AlteredPartition, KafkaError>,
+        response: Result<AlteredPartition, KafkaError>,
     ) -> ProposalFate {
-        self.answering(|partition, now| {
-            let (fate, done) = partition.on_isr_answered(proposal, answer, now);
+        self.responding(|partition, now| {
+            let (fate, done) = partition.on_isr_response(proposal, response, now);
             (done, fate)
         })
     }
@@ -768,23 +768,23 @@ impl Replica {
         !self.view().log.lost.is_empty() && self.actor.with(|state| state.partition.awaits_confirmation())
     }
 
-    /// See [`Partition::on_leader_damaged`].
-    pub fn on_leader_damaged(
+    /// See [`Partition::on_leader_corrupt`].
+    pub fn on_leader_corrupt(
         &self,
         asked: &FetchPosition,
         lost: Option<OffsetAndEpoch>,
     ) -> Result<Follow, FollowError> {
-        self.following(|partition, now| partition.on_leader_damaged(asked, lost, now))
+        self.following(|partition, now| partition.on_leader_corrupt(asked, lost, now))
     }
 
-    /// See [`Partition::start_behind_remote`].
-    pub fn start_behind_remote(
+    /// See [`Partition::start_after_remote`].
+    pub fn start_after_remote(
         &self,
         asked: &FetchPosition,
         remote: Range<i64>,
         below: (EpochCache, &[u8]),
     ) -> Result<(), FollowError> {
-        self.following(|partition, now| partition.start_behind_remote(asked, remote, below, now))
+        self.following(|partition, now| partition.start_after_remote(asked, remote, below, now))
     }
 
     /// Truncates the log, as [`Follow::Truncate`] has requested.
@@ -798,7 +798,7 @@ impl Replica {
     ) -> Result<R, FollowError> {
         self.actor.with(|state| {
             if state.space.is_full() {
-                return Err(AppendError::from(state.no_room()).into());
+                return Err(AppendError::from(state.no_space()).into());
             }
             let now = state.clock.now();
             let result = f(&mut state.partition, now);
@@ -826,10 +826,10 @@ impl Replica {
         self.actor.with(|state| state.partition.log().check_active_file())
     }
 
-    /// See [`Partition::note_in_sync`].
-    pub fn note_in_sync(&self) {
+    /// See [`Partition::note_isr_membership`].
+    pub fn note_isr_membership(&self) {
         if self.has_unnoted_isr.swap(false, Ordering::AcqRel) {
-            self.actor.with(|state| state.partition.note_in_sync());
+            self.actor.with(|state| state.partition.note_isr_membership());
         }
     }
 
@@ -839,14 +839,14 @@ impl Replica {
             let now = state.clock.now();
             let finished = state.partition.finish_accepting_loss(replacement, now);
             state.publish();
-            Ok(finished?.map(|done| state.answer_flushed(done)).is_some())
+            Ok(finished?.map(|done| state.respond_flushed(done)).is_some())
         })
     }
 
     /// Makes the replica the leader, or updates the ISR of a replica that already leads.
     pub fn lead(&self, leadership: &Leadership) -> Result<(), LogError> {
         self.actor.with(|state| state.has_followers = leadership.replicas.len() > 1);
-        let result = self.answering(|partition, now| match partition.lead(leadership, now) {
+        let result = self.responding(|partition, now| match partition.lead(leadership, now) {
             Ok(done) => (done, Ok(())),
             Err(error) => (Vec::new(), Err(error)),
         });
@@ -859,7 +859,7 @@ impl Replica {
             state.has_followers = false;
             let done = state.partition.follow(leader, epoch);
             state.publish();
-            state.answer_unflushed(done);
+            state.respond_unflushed(done);
         });
     }
 
@@ -871,7 +871,7 @@ impl Replica {
             let done = state.partition.go_offline();
             let result = f(&mut state.partition, now);
             state.publish();
-            state.answer_unflushed(done);
+            state.respond_unflushed(done);
             result
         })
     }
@@ -886,7 +886,7 @@ impl Replica {
             state.partition.log_mut().set_config(config);
             let now = state.clock.now();
             let done = state.partition.set_min_insync_replicas(min_isr, now);
-            state.answer_flushed(done);
+            state.respond_flushed(done);
         });
     }
 
@@ -908,7 +908,7 @@ impl Replica {
                 *self.directory.lock() = directory;
                 // The new log is fully synced, and pending syncs of the old log are ignored.
                 let done = state.partition.on_log_replaced(now);
-                state.answer_flushed(done);
+                state.respond_flushed(done);
             } else {
                 state.publish();
             }
@@ -932,7 +932,7 @@ impl Replica {
             let done = state.partition.on_flushed(token, now);
             // Mark the change explicitly, because the recovery point is not part of the view.
             state.effects.changes.mark();
-            state.answer_flushed(done);
+            state.respond_flushed(done);
         });
     }
 
@@ -942,11 +942,11 @@ impl Replica {
             state.is_reported_offline = true;
             let done = state.partition.fail();
             state.publish();
-            state.answer_unflushed(done);
+            state.respond_unflushed(done);
         });
     }
 
-    fn answering<R>(
+    fn responding<R>(
         &self,
         f: impl FnOnce(&mut Partition<ProduceToken, Parked>, Now) -> (Vec<(ProduceToken, AppendResult)>, R),
     ) -> R {
@@ -954,7 +954,7 @@ impl Replica {
             let now = state.clock.now();
             let (done, result) = f(&mut state.partition, now);
             state.publish();
-            state.answer(done);
+            state.respond(done);
             result
         })
     }

@@ -8,7 +8,7 @@
 pub use super::scrub_state::ScrubState;
 use super::{Replica, ReplicaManager};
 use crate::time;
-use ottla_storage::log::{Damage, ReadError, Scrub, ScrubScope};
+use ottla_storage::log::{Impact, ReadError, Scrub, ScrubScope};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -64,7 +64,7 @@ impl ReplicaManager {
         self.note_findings(replica);
         stepped.unwrap_or_else(|error| {
             match &error {
-                ReadError::Storage(error) if error.damage() == Damage::Directory => self.report(replica, error),
+                ReadError::Storage(error) if error.impact() == Impact::Directory => self.report(replica, error),
                 // The files may just have changed. If they are corrupt, the log has reported it.
                 _ => tracing::debug!(topic = %replica.topic, partition = replica.index, %error, "not checked"),
             }

@@ -72,7 +72,7 @@ impl DirSpace {
     }
 
     /// Records that the directory is no longer full. It may still be low on space.
-    pub(super) fn on_room(&self) {
+    pub(super) fn on_space_available(&self) {
         self.measure();
         self.is_full.store(false, Ordering::Release);
     }
@@ -83,7 +83,7 @@ impl DirSpace {
     }
 
     /// Whether the directory is low on space or full.
-    pub fn is_lacking(&self) -> bool {
+    pub fn is_short_of_space(&self) -> bool {
         self.is_short() || self.is_full()
     }
 
@@ -104,7 +104,7 @@ impl DirSpace {
 
     /// Whether a move or a repair may copy `bytes` into the directory. This measures the volume.
     pub fn admits_copy(&self, bytes: u64) -> bool {
-        !self.is_lacking() && self.measure().is_none_or(|volume| volume.admits_copy(bytes))
+        !self.is_short_of_space() && self.measure().is_none_or(|volume| volume.admits_copy(bytes))
     }
 
     /// As [`Self::admits_copy`]. The repair of an internal topic may also use half of what is left of the margin.

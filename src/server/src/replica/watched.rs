@@ -300,13 +300,13 @@ mod tests {
     #[derive(Debug)]
     struct Cold {
         is_asked: mpsc::Sender<()>,
-        may_answer: ottla_base::sync::Mutex<mpsc::Receiver<()>>,
+        may_respond: ottla_base::sync::Mutex<mpsc::Receiver<()>>,
     }
 
     impl File for Cold {
         fn read_at(&self, buf: &mut [u8], _: u64) -> io::Result<usize> {
             self.is_asked.send(()).unwrap();
-            self.may_answer.lock().recv_timeout(Duration::from_secs(120)).map_err(io::Error::other)?;
+            self.may_respond.lock().recv_timeout(Duration::from_secs(120)).map_err(io::Error::other)?;
             buf.fill(7);
             Ok(buf.len())
         }
@@ -336,12 +336,12 @@ mod tests {
     #[test]
     fn the_only_worker_continues_while_a_sync_waits_for_the_disk() {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().unwrap();
-        let ((is_asked, was_asked), (answer, may_answer)) = (mpsc::channel(), mpsc::channel());
-        let cold = Cold { is_asked, may_answer: ottla_base::sync::Mutex::new(may_answer) };
+        let ((is_asked, was_asked), (response, may_respond)) = (mpsc::channel(), mpsc::channel());
+        let cold = Cold { is_asked, may_respond: ottla_base::sync::Mutex::new(may_respond) };
         let file = WatchedFile { file: Arc::new(cold), disks: disks(), disk: Some(0) };
         let syncing = runtime.spawn(async move { file.sync() });
         was_asked.recv().unwrap();
-        runtime.spawn(async move { answer.send(()) });
+        runtime.spawn(async move { response.send(()) });
         assert!(runtime.block_on(syncing).unwrap().is_ok());
     }
 
@@ -352,8 +352,8 @@ mod tests {
             return;
         }
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().unwrap();
-        let ((is_asked, was_asked), (answer, may_answer)) = (mpsc::channel(), mpsc::channel());
-        let cold = Cold { is_asked, may_answer: ottla_base::sync::Mutex::new(may_answer) };
+        let ((is_asked, was_asked), (response, may_respond)) = (mpsc::channel(), mpsc::channel());
+        let cold = Cold { is_asked, may_respond: ottla_base::sync::Mutex::new(may_respond) };
         let file = WatchedFile { file: Arc::new(cold), disks: disks(), disk: Some(0) };
         assert_eq!((file.read_at(&mut [0], 0).unwrap(), was_asked.try_recv().is_ok()), (1, false));
         let reading = runtime.spawn(async move {
@@ -361,7 +361,7 @@ mod tests {
             file.read_at(&mut buf, 0).map(|read| (read, buf))
         });
         was_asked.recv().unwrap();
-        runtime.spawn(async move { answer.send(()) });
+        runtime.spawn(async move { response.send(()) });
         assert_eq!(runtime.block_on(reading).unwrap().unwrap(), (2, [7, 7]));
     }
 

@@ -31,7 +31,7 @@ pub struct Caller {
 /// Selects whether a denial is logged at INFO or only at TRACE level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Audit {
-    Refusal,
+    Rejection,
     /// The denial is expected: another permission may allow the request, or the caller did not name the resource.
     Quiet,
 }
@@ -115,7 +115,7 @@ impl Authorization {
         let line = Line { caller, api_key, operation, resource, rule };
         match (rule.allows(), audit) {
             (true, _) => debug!(target: LOGGER, "{line}"),
-            (false, Audit::Refusal) => info!(target: LOGGER, "{line}"),
+            (false, Audit::Rejection) => info!(target: LOGGER, "{line}"),
             (false, Audit::Quiet) => trace!(target: LOGGER, "{line}"),
         }
         Err(match resource {

@@ -248,8 +248,8 @@ impl Security {
 
     /// Returns why stored values of the last [`Security::reconfigure`] are not in force.
     pub fn faults(&self) -> Vec<String> {
-        let told = |fault: &Fault| format!("Listener {}: {}", fault.listener, fault.reason.for_log);
-        self.backlog.lock().faults.iter().map(told).collect()
+        let reported = |fault: &Fault| format!("Listener {}: {}", fault.listener, fault.reason.for_log);
+        self.backlog.lock().faults.iter().map(reported).collect()
     }
 
     fn take_over(&self, config: Box<BrokerConfig>, phase: Phase, backlog: &mut Backlog) {

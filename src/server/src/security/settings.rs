@@ -5,7 +5,7 @@
 
 use ottla_base::config::providers::{self, Found, Machine, Places};
 use ottla_base::config::{BrokerConfig, ConfigError, Origin, Settings};
-use ottla_security::kubernetes::{Kubernetes, Patience};
+use ottla_security::kubernetes::{Kubernetes, RetryPolicy};
 use ottla_security::{JavaOptions, Keys, sasl};
 use std::collections::BTreeMap;
 use std::io;
@@ -124,7 +124,7 @@ impl<'a> ResolvedSettings<'a> {
     /// Collects the settings and resolves their variables. This call blocks.
     pub fn new(config: &'a BrokerConfig, around: &Surroundings) -> ResolvedSettings<'a> {
         let automatic = around.java.get(providers::AUTOMATIC);
-        let places = Kubernetes::new(around, &around.java, Patience::Running);
+        let places = Kubernetes::new(around, &around.java, RetryPolicy::Running);
         let mut set = BTreeMap::new();
         let mut looked_up = BTreeMap::new();
         for (key, setting) in config.settings.iter() {

@@ -173,7 +173,7 @@ struct Next {
 }
 
 struct InFlight {
-    answer: Handling,
+    response: Handling,
     memory: Option<RequestMemory>,
     timed: Option<Box<Timed>>,
     counted: Option<Counted>,
@@ -243,7 +243,7 @@ impl Connection<'_> {
         (self.is_drained, self.is_head_waiting) = (false, false);
         loop {
             // Each step either waits for something that wakes this task, or for another step's progress.
-            let progress = self.poll_start(cx) | self.poll_appending(cx) | self.poll_answers(cx);
+            let progress = self.poll_start(cx) | self.poll_appending(cx) | self.poll_responses(cx);
             let progress = match self.poll_write(cx) {
                 Ok(written) => progress | written,
                 // The peer is gone: nobody reads what is still in flight.
@@ -294,7 +294,7 @@ impl Connection<'_> {
                 && let Some(taken) = login.resume(&self.info)
             {
                 self.input.set_frame_bytes_max(frame_bytes_max(&self.info, Some(login)));
-                self.answer_login(taken).unwrap_or_else(|why| self.end(why));
+                self.respond_to_login(taken).unwrap_or_else(|why| self.end(why));
                 progress = true;
                 continue;
             }
@@ -409,7 +409,7 @@ impl Connection<'_> {
             let taken = login.take(&frame, &self.info);
             if !matches!(taken, Taken::Request) {
                 self.input.set_frame_bytes_max(frame_bytes_max(&self.info, Some(login)));
-                return self.answer_login(taken);
+                return self.respond_to_login(taken);
             }
         }
         let (header, body_at) =
@@ -423,16 +423,16 @@ impl Connection<'_> {
         let api = match routing::find(&header, &self.info) {
             Found::Api(api) => api,
             Found::ApiVersionsFallback => {
-                self.answer(Handling::Ready(routing::api_versions_fallback(&header, &self.info)));
+                self.respond(Handling::Ready(routing::api_versions_fallback(&header, &self.info)));
                 return Ok(());
             }
-            Found::Refused(reason) => return Err(Closed::BadRequest(reason)),
+            Found::Rejected(reason) => return Err(Closed::BadRequest(reason)),
         };
-        let refused = |e: &dyn std::fmt::Display| {
+        let rejected = |e: &dyn std::fmt::Display| {
             Closed::BadRequest(format!("its request {} v{} cannot be read: {e}", api.name, header.api_version))
         };
         let body =
-            repair::audit(header.api_key, header.api_version, frame.slice(body_at..)).map_err(|e| refused(&e))?;
+            repair::audit(header.api_key, header.api_version, frame.slice(body_at..)).map_err(|e| rejected(&e))?;
         let decoded_bytes = match header.api_key {
             PEER if self.info.is_controller => FromPeer::decoded_bytes(&frame.slice(body_at..)),
             _ => body.decoded_bytes,
@@ -440,7 +440,7 @@ impl Connection<'_> {
         if memory_to_handle(&self.info, decoded_bytes).is_none()
             || self.info.unknown().is_some() && decoded_bytes > FREE_BYTES
         {
-            return Err(refused(&format_args!("{decoded_bytes} bytes when decoded are above the node's budget")));
+            return Err(rejected(&format_args!("{decoded_bytes} bytes when decoded are above the node's budget")));
         }
         self.next = Some(Next { api, header, body, frame_bytes, decoded_bytes });
         Ok(())
@@ -454,20 +454,20 @@ impl Connection<'_> {
     }
 
     /// Queues the response to a frame that no handler gets.
-    fn answer(&mut self, answer: Handling) {
+    fn respond(&mut self, response: Handling) {
         self.input.release();
-        self.queue.push_back(InFlight { answer, memory: None, timed: None, counted: None });
+        self.queue.push_back(InFlight { response, memory: None, timed: None, counted: None });
     }
 
-    fn answer_login(&mut self, taken: Taken) -> Result<(), Closed> {
+    fn respond_to_login(&mut self, taken: Taken) -> Result<(), Closed> {
         match taken {
             Taken::Request => {}
-            Taken::Answer(reply) => self.answer(Handling::Ready(reply)),
-            Taken::Awaited(reply) => self.answer(Handling::Awaited(reply.0)),
+            Taken::Respond(reply) => self.respond(Handling::Ready(reply)),
+            Taken::Awaited(reply) => self.respond(Handling::Awaited(reply.0)),
             Taken::Later(inquiry) => {
                 // No later request may start meanwhile, not even a Produce.
                 self.pipelining = false;
-                self.answer(Handling::Awaited(Box::pin(async move {
+                self.respond(Handling::Awaited(Box::pin(async move {
                     inquiry.await;
                     Reply::Nothing
                 })));
@@ -484,7 +484,7 @@ impl Connection<'_> {
     fn fail_login(&mut self, reply: Reply, why: Closed) {
         // The delay slows down the guessing of passwords.
         let due = Instant::now() + self.info.guard.failure_delay;
-        self.answer(Handling::Awaited(Box::pin(async move {
+        self.respond(Handling::Awaited(Box::pin(async move {
             time::sleep_until(due).await;
             reply
         })));
@@ -520,20 +520,20 @@ impl Connection<'_> {
         let mut timed = Timed::of(&context);
         let counted = Counted::of(&context, api);
         let was_empty = self.queue.is_empty();
-        let (answer, polled) = Timed::measure(&mut timed, || {
+        let (response, polled) = Timed::measure(&mut timed, || {
             let body = body.repaired();
             let started =
                 if self.is_tapped(api.key) { tap::start(api, context, body) } else { api.start(context, body) };
-            let mut answer = Handling::Awaited(started);
-            let polled = answer.poll(cx);
-            (answer, polled)
+            let mut response = Handling::Awaited(started);
+            let polled = response.poll(cx);
+            (response, polled)
         });
         let mut request = match polled {
             Poll::Ready(reply) if was_empty => return self.finish(reply, timed, counted),
-            Poll::Ready(reply) => InFlight { answer: Handling::Ready(reply), memory, timed, counted },
-            Poll::Pending => InFlight { answer, memory, timed, counted },
+            Poll::Ready(reply) => InFlight { response: Handling::Ready(reply), memory, timed, counted },
+            Poll::Pending => InFlight { response, memory, timed, counted },
         };
-        if !matches!(request.answer, Handling::Ready(_)) {
+        if !matches!(request.response, Handling::Ready(_)) {
             self.pipelining = is_produce && (self.pipelining || was_empty);
             // A Produce is polled again, because removing the cork may complete it.
             self.is_head_waiting = !is_produce;
@@ -551,9 +551,9 @@ impl Connection<'_> {
         }
         // Nothing starts after such a Produce, so it is the last in the queue.
         if let Some(last) = self.queue.back_mut()
-            && let Poll::Ready(reply) = Timed::measure(&mut last.timed, || last.answer.poll(cx))
+            && let Poll::Ready(reply) = Timed::measure(&mut last.timed, || last.response.poll(cx))
         {
-            last.answer = Handling::Ready(reply);
+            last.response = Handling::Ready(reply);
         }
         !self.is_appending()
     }
@@ -564,14 +564,14 @@ impl Connection<'_> {
     }
 
     /// Collects the finished responses in request order.
-    fn poll_answers(&mut self, cx: &mut Context<'_>) -> bool {
+    fn poll_responses(&mut self, cx: &mut Context<'_>) -> bool {
         if self.is_head_waiting {
             return false;
         }
         let was_appending = self.is_appending();
         let mut progress = false;
         while let Some(head) = self.queue.front_mut() {
-            let Poll::Ready(reply) = Timed::measure(&mut head.timed, || head.answer.poll(cx)) else { break };
+            let Poll::Ready(reply) = Timed::measure(&mut head.timed, || head.response.poll(cx)) else { break };
             let timed = head.timed.take();
             let counted = head.counted.take();
             self.queue.pop_front();
@@ -587,7 +587,7 @@ impl Connection<'_> {
 
     fn finish(&mut self, mut reply: Reply, timed: Option<Box<Timed>>, counted: Option<Counted>) {
         if let Some(counted) = counted {
-            counted.answered(&self.info, &reply);
+            counted.on_response(&self.info, &reply);
         }
         if let Some(timed) = timed {
             timed.settle(&mut reply);
@@ -695,12 +695,12 @@ impl Connection<'_> {
     fn poll_timer(&mut self, cx: &mut Context<'_>) -> Poll<Closed> {
         self.has_moved = false;
         loop {
-            match self.patience() {
+            match self.stall_timeout() {
                 None => self.window = None,
-                Some(patience) => {
+                Some(timeout) => {
                     let (since, _) = *self.window.get_or_insert_with(|| (Instant::now(), 0));
-                    if since + patience < self.timer.deadline() {
-                        self.timer.as_mut().reset(since + patience);
+                    if since + timeout < self.timer.deadline() {
+                        self.timer.as_mut().reset(since + timeout);
                     }
                 }
             }
@@ -723,8 +723,8 @@ impl Connection<'_> {
                 return Poll::Ready(Closed::Idle);
             }
             let mut next = idle_until;
-            if let (Some((since, moved)), Some(patience)) = (self.window, self.patience()) {
-                let check = since + patience;
+            if let (Some((since, moved)), Some(timeout)) = (self.window, self.stall_timeout()) {
+                let check = since + timeout;
                 if check > now {
                     next = next.min(check);
                 } else if self.is_too_slow(moved, now.duration_since(since)) {
@@ -750,7 +750,7 @@ impl Connection<'_> {
 
     /// Returns the stall timeout while the connection holds memory that only progress by the peer can free. Otherwise
     /// returns `None`.
-    fn patience(&self) -> Option<Duration> {
+    fn stall_timeout(&self) -> Option<Duration> {
         match self.unfinished() {
             Some((_, reading)) if reading.overdraws() => Some(OVERDRAFT_CHECK),
             Some(_) => Some(STALL_CHECK),

@@ -226,14 +226,14 @@ impl Cork {
         }
         let producer = work.append.batches.first().map(|batch| Producer::of(&batch.header));
         let txn = work.append.txn;
-        let refused = replica.enter_append(work);
-        if refused.is_none() {
+        let rejected = replica.enter_append(work);
+        if rejected.is_none() {
             let mut held = self.held.lock();
             if !held.iter().any(|other| Arc::ptr_eq(&other.replica, replica)) {
                 held.push(Held { replica: Arc::clone(replica), producer, txn });
             }
         }
-        refused
+        rejected
     }
 }
 
@@ -350,7 +350,7 @@ impl RequestContext {
 
     /// Checks a permission, and logs a denial. The error is that of the resource's type, or an injected one.
     pub fn authorize(&self, operation: Operation, resource: Resource<'_>) -> Result<(), KafkaError> {
-        let permitted = self.check_permission(operation, resource, Audit::Refusal);
+        let permitted = self.check_permission(operation, resource, Audit::Rejection);
         permitted.inspect_err(|_| self.tap.iter().for_each(|tap| tap.note_failed(resource)))?;
         self.injected(FaultTarget::Resource(resource))
     }
@@ -381,9 +381,9 @@ impl RequestContext {
     }
 
     /// Tells the test controls that a member has received a response from its coordinator.
-    pub fn on_member_answered(&self, group_id: &str, member_id: &str) {
+    pub fn on_member_response(&self, group_id: &str, member_id: &str) {
         if let Some(controls) = &self.node().testing.controls {
-            controls.consumers.on_answered(group_id, member_id, &self.connection.activity);
+            controls.consumers.on_responded(group_id, member_id, &self.connection.activity);
         }
     }
 

@@ -34,7 +34,7 @@ pub enum Found {
     /// An ApiVersions request in an unknown version, which gets a version 0 response (KIP-511).
     ApiVersionsFallback,
     /// The connection is closed, with Kafka's reason.
-    Refused(String),
+    Rejected(String),
 }
 
 pub fn by_key(apis: &'static [Api], key: i16) -> Option<&'static Api> {
@@ -44,7 +44,7 @@ pub fn by_key(apis: &'static [Api], key: i16) -> Option<&'static Api> {
 pub(super) fn find(apis: &'static [Api], header: &RequestHeader, connection: &ConnectionInfo) -> Found {
     let api = by_key(apis, header.api_key);
     match api.and_then(|api| Some((api, api.advertised(connection.as_version())?.1))) {
-        Some((api, _)) if !api.is_served_on(connection.listener_type()) => Found::Refused(format!(
+        Some((api, _)) if !api.is_served_on(connection.listener_type()) => Found::Rejected(format!(
             "Received request for disabled api with key {} ({}) and version {}. {}",
             api.key,
             api.name,
@@ -56,7 +56,7 @@ pub(super) fn find(apis: &'static [Api], header: &RequestHeader, connection: &Co
         )),
         Some((api, max)) if (api.min..=max).contains(&header.api_version) => Found::Api(api),
         Some((api, _)) if api.key == API_VERSIONS_KEY => Found::ApiVersionsFallback,
-        Some((api, max)) => Found::Refused(format!(
+        Some((api, max)) => Found::Rejected(format!(
             "Received request for api with key {} ({}) and unsupported version {}. The broker supports versions {} to {max}{}",
             api.key,
             api.name,
@@ -68,7 +68,7 @@ pub(super) fn find(apis: &'static [Api], header: &RequestHeader, connection: &Co
                 ""
             }
         )),
-        None => Found::Refused(format!("Received request api key {} which is not enabled", header.api_key)),
+        None => Found::Rejected(format!("Received request api key {} which is not enabled", header.api_key)),
     }
 }
 
@@ -98,16 +98,20 @@ impl Api {
         context.spent.as_deref().filter(|_| context.connection.may_act_as_node()).into_iter().for_each(Spent::exempt);
         context.own = Some(Arc::clone(&own));
         let header = context.header.clone();
-        let answer = self.start_here(context, body);
-        Box::pin(async move { own.finish(&header, answer.await) })
+        let response = self.start_here(context, body);
+        Box::pin(async move { own.finish(&header, response.await) })
     }
 
     /// Starts a request on this node.
     pub(super) fn start_here(&self, context: RequestContext, body: Bytes) -> HandlerFuture {
-        if let Permissions::Cluster(operation, refuse) = self.rights
+        if let Permissions::Cluster(operation, reject) = self.rights
             && let Err(error) = context.authorize(operation, Resource::Cluster)
         {
-            return Box::pin(std::future::ready(refuse(&context, body, lacks(self.name, operation, error))));
+            return Box::pin(std::future::ready(reject(
+                &context,
+                body,
+                missing_permission(self.name, operation, error),
+            )));
         }
         (self.handle)(context, body)
     }
@@ -144,8 +148,8 @@ impl Api {
                 Reply::Close("the active controller does not support this version of the request")
             }
             Some(Err(error)) => match (self.forwarding, self.rights) {
-                (Forwarding::PerRequest { refuse, .. }, _) | (_, Permissions::Cluster(_, refuse)) => {
-                    refuse(&context, body.bytes, ApiError::bare(error))
+                (Forwarding::PerRequest { reject, .. }, _) | (_, Permissions::Cluster(_, reject)) => {
+                    reject(&context, body.bytes, ApiError::bare(error))
                 }
                 _ => Reply::Close("no controller responds"),
             },
@@ -154,7 +158,7 @@ impl Api {
 }
 
 /// The error for a caller that lacks a permission on the cluster.
-pub fn lacks(api: &str, operation: Operation, error: KafkaError) -> ApiError {
+pub fn missing_permission(api: &str, operation: Operation, error: KafkaError) -> ApiError {
     ApiError::new(error, format!("Request {api} needs {operation} permission."))
 }
 
@@ -198,14 +202,14 @@ where
     })
 }
 
-/// Decodes a request that is rejected entirely, and encodes the response that `refusal` builds.
-pub fn refused<Req: Decodable, Resp: Encodable>(
+/// Decodes a request that is rejected entirely, and encodes the response that `rejection` builds.
+pub fn rejected<Req: Decodable, Resp: Encodable>(
     context: &RequestContext,
     mut body: Bytes,
-    refusal: impl FnOnce(Req) -> Resp,
+    rejection: impl FnOnce(Req) -> Resp,
 ) -> Reply {
     match Req::decode(&mut body, context.version()) {
-        Ok(request) => context.reply(&refusal(request)),
+        Ok(request) => context.reply(&rejection(request)),
         Err(_) => Reply::Close("request cannot be decoded"),
     }
 }

@@ -40,9 +40,9 @@ impl Bound {
         self.sockets.first().and_then(|s| s.local_addr().ok()).map_or(self.endpoint.port, |a| a.port())
     }
 
-    /// Binds, and waits up to `patience` for a port that is in use.
-    fn bind_within(endpoint: &Endpoint, options: SocketOptions, patience: Duration) -> Result<Bound, String> {
-        let deadline = Instant::now() + patience;
+    /// Binds, and waits up to `timeout` for a port that is in use.
+    fn bind_within(endpoint: &Endpoint, options: SocketOptions, timeout: Duration) -> Result<Bound, String> {
+        let deadline = Instant::now() + timeout;
         while Instant::now() < deadline
             && bind_endpoint(endpoint, options).is_err_and(|e| e.kind() == std::io::ErrorKind::AddrInUse)
         {
@@ -159,12 +159,12 @@ impl Listeners {
         });
         // A new listener may reuse the port of a removed one, which stays bound until its task has seen the stop
         // signal.
-        let patience = if state.open.len() < count { RELEASE_TIME_MAX } else { Duration::ZERO };
+        let timeout = if state.open.len() < count { RELEASE_TIME_MAX } else { Duration::ZERO };
         for endpoint in wanted {
             if state.open.contains_key(&endpoint.listener) {
                 continue;
             }
-            match Bound::bind_within(endpoint, self.options, patience) {
+            match Bound::bind_within(endpoint, self.options, timeout) {
                 Ok(bound) => self.accept(state, node, bound),
                 Err(text) => error!(
                     target: LOGGER,

@@ -25,7 +25,7 @@ use ottla_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use ottla_protocol::repair;
-use ottla_security::sasl::{self, Exchange, Identity, Inquiry, Mechanism, Refusal, Step};
+use ottla_security::sasl::{self, Exchange, Identity, Inquiry, LoginFailure, Mechanism, Step};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ const DECODED_BYTES_MAX: usize = 16 * 1024;
 pub enum Taken {
     /// The frame is an ordinary request.
     Request,
-    Answer(Reply),
+    Respond(Reply),
     Awaited(AwaitedReply),
     /// The connection ends, after the listener's delay and with this response.
     Failure(Reply, String),
@@ -65,12 +65,12 @@ impl std::fmt::Debug for AwaitedReply {
 
 /// A login that has failed.
 struct Failure {
-    told: Told,
+    returned: Returned,
     for_log: String,
 }
 
 /// What the client receives before its connection is closed. The client retries unless this is an error.
-enum Told {
+enum Returned {
     Error(String),
     Nothing,
     Success,
@@ -78,7 +78,7 @@ enum Told {
 
 impl From<String> for Failure {
     fn from(message: String) -> Failure {
-        Failure { for_log: message.clone(), told: Told::Error(message) }
+        Failure { for_log: message.clone(), returned: Returned::Error(message) }
     }
 }
 
@@ -138,13 +138,13 @@ fn out_of_turn(frame: &Bytes, info: &Arc<ConnectionInfo>) -> Option<Reply> {
     let nobody = BrokerId(-1);
     let response = FindCoordinatorResponse::default();
     let message = Some(StrBytes::from_static_str("Request is not valid given the current SASL state."));
-    let refused = |key| {
+    let rejected = |key| {
         let coordinator = Coordinator::default().with_key(key).with_node_id(nobody).with_port(-1);
         coordinator.with_error_code(error_code).with_error_message(message.clone())
     };
     Some(context.reply(&match context.version() {
         ..4 => response.with_node_id(nobody).with_port(-1).with_error_code(error_code).with_error_message(message),
-        _ => response.with_coordinators(asked.coordinator_keys.into_iter().map(refused).collect()),
+        _ => response.with_coordinators(asked.coordinator_keys.into_iter().map(rejected).collect()),
     }))
 }
 
@@ -223,12 +223,12 @@ impl Login {
                 // Java's GSSAPI sends no final response, whereas the other mechanisms send an empty one.
                 let ends_silently = exchange.mechanism() == Mechanism::Gssapi.name();
                 match self.step(frame, info) {
-                    Ok(_) if ends_silently && matches!(self.stage, Stage::Done) => Taken::Answer(Reply::Nothing),
-                    Ok((answer, _)) => {
-                        let mut sized = Vec::with_capacity(4 + answer.len());
-                        sized.put_u32(answer.len() as u32);
-                        sized.extend(answer);
-                        Taken::Answer(Reply::Frame(sized.into()))
+                    Ok(_) if ends_silently && matches!(self.stage, Stage::Done) => Taken::Respond(Reply::Nothing),
+                    Ok((output, _)) => {
+                        let mut sized = Vec::with_capacity(4 + output.len());
+                        sized.put_u32(output.len() as u32);
+                        sized.extend(output);
+                        Taken::Respond(Reply::Frame(sized.into()))
                     }
                     Err(Failure { for_log, .. }) => Taken::Failure(Reply::Nothing, for_log),
                 }
@@ -240,12 +240,14 @@ impl Login {
                 };
                 let response = SaslAuthenticateResponse::default();
                 match self.step(&asked.auth_bytes, info) {
-                    Ok((answer, ms)) => Taken::Answer(
-                        context.reply(&response.with_auth_bytes(answer.into()).with_session_lifetime_ms(ms)),
+                    Ok((output, ms)) => Taken::Respond(
+                        context.reply(&response.with_auth_bytes(output.into()).with_session_lifetime_ms(ms)),
                     ),
-                    Err(Failure { told: Told::Nothing, for_log }) => Taken::Failure(Reply::Nothing, for_log),
-                    Err(Failure { told: Told::Success, for_log }) => Taken::Failure(context.reply(&response), for_log),
-                    Err(Failure { told: Told::Error(message), for_log }) => {
+                    Err(Failure { returned: Returned::Nothing, for_log }) => Taken::Failure(Reply::Nothing, for_log),
+                    Err(Failure { returned: Returned::Success, for_log }) => {
+                        Taken::Failure(context.reply(&response), for_log)
+                    }
+                    Err(Failure { returned: Returned::Error(message), for_log }) => {
                         let response = response.with_error_code(KafkaError::SaslAuthenticationFailed.code());
                         let response = response.with_error_message(Some(StrBytes::from_string(message)));
                         Taken::Failure(context.reply(&response), for_log)
@@ -282,7 +284,7 @@ impl Login {
         };
         let (reply, refreshed) = (context.reply(&response), exchange.refresh_keys());
         self.stage = Stage::Messages { exchange, are_bare: context.version() == 0 };
-        let Some(refreshed) = refreshed else { return Taken::Answer(reply) };
+        let Some(refreshed) = refreshed else { return Taken::Respond(reply) };
         Taken::Awaited(AwaitedReply(Box::pin(async move {
             let _ = time::timeout(KEYTAB_WAIT_MAX, refreshed).await;
             reply
@@ -299,10 +301,10 @@ impl Login {
                 "SASL mechanism '{mechanism}' requested by client is not supported for re-authentication of mechanism '{before}'"
             ).into());
         }
-        let (answer, identity) = match exchange.step(message, &info.node.security.accounts.at(wall_ms), wall_ms) {
+        let (response, identity) = match exchange.step(message, &info.node.security.accounts.at(wall_ms), wall_ms) {
             Ok(Step::Challenge(challenge)) => return Ok((challenge, 0)),
-            Ok(Step::Done(answer, identity)) => (answer, identity),
-            Err(refusal) => return Err(self.failure(refusal, mechanism)),
+            Ok(Step::Done(response, identity)) => (response, identity),
+            Err(rejection) => return Err(self.failure(rejection, mechanism)),
         };
         let session_ms = exchange.session_ms(&identity, wall_ms);
         let Identity { user, has_delegation_token, .. } = identity;
@@ -324,21 +326,25 @@ impl Login {
         let is_first = self.mechanism.replace(mechanism).is_none();
         let outcome = if is_first { Authentication::Successful } else { Authentication::SuccessfulAgain };
         info.node.metrics.count_authentication(&info.listener, outcome);
-        Ok((answer, session_ms.unwrap_or(0)))
+        Ok((response, session_ms.unwrap_or(0)))
     }
 
-    fn failure(&self, refusal: Refusal, mechanism: &str) -> Failure {
+    fn failure(&self, rejection: LoginFailure, mechanism: &str) -> Failure {
         let is_first = self.mechanism.is_none();
         let during = if is_first { "authentication" } else { "re-authentication" };
         let invalid =
             format!("Authentication failed during {during} due to invalid credentials with SASL mechanism {mechanism}");
-        match refusal {
-            Refusal::Told(why) => why.into(),
-            Refusal::InvalidCredentials => invalid.into(),
-            Refusal::Logged(cause) => Failure { for_log: format!("{invalid}: {cause}"), told: Told::Error(invalid) },
+        match rejection {
+            LoginFailure::Reported(why) => why.into(),
+            LoginFailure::InvalidCredentials => invalid.into(),
+            LoginFailure::Logged(cause) => {
+                Failure { for_log: format!("{invalid}: {cause}"), returned: Returned::Error(invalid) }
+            }
             // Kafka asks for the user's name only when the first request comes, and then closes the connection.
-            Refusal::NoUser(for_log) if is_first => Failure { told: Told::Success, for_log },
-            Refusal::NoUser(for_log) | Refusal::Retriable(for_log) => Failure { told: Told::Nothing, for_log },
+            LoginFailure::NoUser(for_log) if is_first => Failure { returned: Returned::Success, for_log },
+            LoginFailure::NoUser(for_log) | LoginFailure::Retriable(for_log) => {
+                Failure { returned: Returned::Nothing, for_log }
+            }
         }
     }
 }

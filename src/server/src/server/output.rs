@@ -316,13 +316,14 @@ impl Output {
         Poll::Ready(if n == 0 { Err(io::ErrorKind::WriteZero.into()) } else { Ok(n) })
     }
 
-    /// Fills `slices` with at most `room` bytes of the leading parts that are in memory. Returns how many it filled.
-    fn gather<'a>(&'a self, slices: &mut [IoSlice<'a>], mut room: usize) -> usize {
+    /// Fills `slices` with at most `remaining` bytes of the leading parts that are in memory. Returns how many it
+    /// filled.
+    fn gather<'a>(&'a self, slices: &mut [IoSlice<'a>], mut remaining: usize) -> usize {
         let mut count = 0;
         for (slice, part) in slices.iter_mut().zip(&self.parts) {
-            let (Part::Bytes(bytes), 1..) = (part, room) else { break };
-            *slice = IoSlice::new(&bytes[..bytes.len().min(room)]);
-            room -= slice.len();
+            let (Part::Bytes(bytes), 1..) = (part, remaining) else { break };
+            *slice = IoSlice::new(&bytes[..bytes.len().min(remaining)]);
+            remaining -= slice.len();
             count += 1;
         }
         count
@@ -408,16 +409,16 @@ impl Output {
     fn fill_chunk(&mut self) -> io::Result<usize> {
         let mut at = 0;
         while at < self.chunk.len() {
-            let room = &mut self.chunk[at..];
+            let remaining = &mut self.chunk[at..];
             match self.parts.front_mut() {
-                Some(Part::Bytes(bytes)) if bytes.len() <= COPY_MAX.min(room.len()) => {
-                    room[..bytes.len()].copy_from_slice(bytes);
+                Some(Part::Bytes(bytes)) if bytes.len() <= COPY_MAX.min(remaining.len()) => {
+                    remaining[..bytes.len()].copy_from_slice(bytes);
                     at += bytes.len();
                     self.pop();
                 }
                 Some(Part::FileRange { file, position, len }) => {
-                    let n = (*len).min(room.len());
-                    let got = match file.read_at_now(&mut room[..n], *position)? {
+                    let n = (*len).min(remaining.len());
+                    let got = match file.read_at_now(&mut remaining[..n], *position)? {
                         Some(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
                         Some(got) => got,
                         None => break,
@@ -499,9 +500,9 @@ mod tests {
     fn one_write_is_limited_in_size() {
         let mut output = Output::new(&Budget::new(1 << 20));
         (0..3).for_each(|salt| output.push(Part::Bytes(pattern(10, salt).into())));
-        for (room, count, lens) in [(10, 1, [10, 0, 0]), (15, 2, [10, 5, 0]), (usize::MAX, 3, [10; 3])] {
+        for (remaining, count, lens) in [(10, 1, [10, 0, 0]), (15, 2, [10, 5, 0]), (usize::MAX, 3, [10; 3])] {
             let mut slices = [IoSlice::new(&[]); 3];
-            assert_eq!(output.gather(&mut slices, room), count);
+            assert_eq!(output.gather(&mut slices, remaining), count);
             assert_eq!(slices.map(|slice| slice.len()), lens);
         }
     }

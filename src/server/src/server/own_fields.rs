@@ -30,7 +30,7 @@ const APIS: [ApiKey; 7] = {
 #[derive(Debug)]
 pub struct Exchange {
     pub asked: OwnFields,
-    pub told: Mutex<OwnFields>,
+    pub returned: Mutex<OwnFields>,
 }
 
 impl Exchange {
@@ -38,7 +38,7 @@ impl Exchange {
     pub fn of(header: &RequestHeader, body: &[u8]) -> Option<Exchange> {
         let api_key = Some(header.api_key).filter(|key| APIS.iter().any(|api| *api as i16 == *key))?;
         let asked = OwnFields::decode(own_tag::find(api_key, header.api_version, Side::Request, body)?).ok()?;
-        Some(Exchange { asked, told: Mutex::default() })
+        Some(Exchange { asked, returned: Mutex::default() })
     }
 
     /// Adds the handler's fields to the reply.
@@ -46,7 +46,7 @@ impl Exchange {
         let Reply::Frame(frame) = reply else { return reply };
         let RequestHeader { api_key, api_version: version, .. } = *header;
         let tagged = frame.split_at_checked(body_position(api_key, version)).and_then(|(head, body)| {
-            let body = own_tag::with(api_key, version, Side::Response, body, &self.told.lock().encode())?;
+            let body = own_tag::with(api_key, version, Side::Response, body, &self.returned.lock().encode())?;
             let mut tagged = BytesMut::from(head);
             tagged.extend_from_slice(&body);
             finish_frame(tagged)

@@ -73,13 +73,13 @@ impl Counted {
         is_shown.then(|| Counted { api, version: context.version(), received_ms: context.received.mono_ms })
     }
 
-    pub fn answered(self, connection: &ConnectionInfo, reply: &Reply) {
+    pub fn on_response(self, connection: &ConnectionInfo, reply: &Reply) {
         let node = &connection.node;
         let ms = self.received_ms..node.clock.now().mono_ms;
-        node.metrics.answered(self.api.name, self.version, ms.clone());
+        node.metrics.on_response(self.api.name, self.version, ms.clone());
         if self.api.key == FETCH_KEY {
             let follows = connection.is_controller || connection.follower.load(Ordering::Relaxed) >= 0;
-            node.metrics.answered(if follows { "FetchFollower" } else { "FetchConsumer" }, self.version, ms);
+            node.metrics.on_response(if follows { "FetchFollower" } else { "FetchConsumer" }, self.version, ms);
         }
         // Responses in parts have records, and their handlers count their errors.
         if let Reply::Frame(frame) = reply

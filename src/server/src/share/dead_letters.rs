@@ -120,7 +120,7 @@ async fn send_some(node: &Node, letters: &DlqRecords) -> Result<i64, ApiError> {
 async fn destination(node: &Node, group_id: &str) -> Result<Arc<TopicImage>, ApiError> {
     let image = node.metadata.image_full();
     let name = of_group(&image, group_id, TOPIC_NAME);
-    let refused = |why: &str| {
+    let rejected = |why: &str| {
         let text = format!("The dead-letter topic '{name}' of share group {group_id} {why}.");
         Err(ApiError::new(KafkaError::InvalidConfig, text))
     };
@@ -128,18 +128,18 @@ async fn destination(node: &Node, group_id: &str) -> Result<Arc<TopicImage>, Api
     let creates = keys::ERRORS_DEADLETTERQUEUE_AUTO_CREATE_TOPICS_ENABLE;
     let prefix = dynamic(node, &image, prefix.name).map_or_else(|| node.config.values.of(prefix), str::trim);
     if name.is_empty() || name.starts_with("__") || !name.starts_with(prefix) {
-        return refused(&format!("needs a name that begins with '{prefix}', and not with '__'"));
+        return rejected(&format!("needs a name that begins with '{prefix}', and not with '__'"));
     }
     let enable = keys::topic::ERRORS_DEADLETTERQUEUE_GROUP_ENABLE;
     match image.topic(name) {
         Some(topic) if image.config(&ConfigResource::topic(name), enable).is_some_and(is_true) => Ok(Arc::clone(topic)),
-        Some(_) => refused(&format!("does not have {enable}=true")),
+        Some(_) => rejected(&format!("does not have {enable}=true")),
         None if dynamic(node, &image, creates.name).map_or_else(|| node.config.values.of(creates), is_true) => {
             create(node, name).await?;
             // Retry, so that the topic's settings are checked: somebody else may have created it first.
             Err(ApiError::bare(KafkaError::UnknownTopicOrPartition))
         }
-        None => refused(&format!("does not exist, and {} is false", creates.name)),
+        None => rejected(&format!("does not exist, and {} is false", creates.name)),
     }
 }
 

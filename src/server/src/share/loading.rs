@@ -24,8 +24,8 @@ pub(super) async fn state(
 ) -> Result<ShareState, KafkaError> {
     let key = &handle.key;
     let leader_epoch = began.leader_epoch;
-    let told = |error| for_member(error).error;
-    let mut state = persister::read(node, key, leader_epoch).await.map_err(told)?;
+    let returned = |error| for_member(error).error;
+    let mut state = persister::read(node, key, leader_epoch).await.map_err(returned)?;
     let view = replica.view();
     if !view.is_leader || !matches!(handle.state.lock().phase, Phase::Loading) {
         return Err(KafkaError::NotLeaderOrFollower);
@@ -36,7 +36,7 @@ pub(super) async fn state(
         leader_epoch > 0 && !state.batches.is_empty() && !node.shares.served.lock().may_have(key, leader_epoch);
     let end = if is_inherited { began.leader_start_offset } else { view.log.log_end_offset };
     let is_new = state.start_offset < 0;
-    let is_cut = state.cut_off_at(end);
+    let is_cut = state.truncate_at(end);
     if is_cut {
         tracing::warn!(
             "Share group {} has state beyond offset {end} of {}-{}, where the log ended: records may have been lost in \
@@ -47,13 +47,13 @@ pub(super) async fn state(
             replica.index
         );
         // A write cannot move the state backwards, so initialize it again.
-        persister::initialize(node, key, state.state_epoch, state.start_offset).await.map_err(told)?;
+        persister::initialize(node, key, state.state_epoch, state.start_offset).await.map_err(returned)?;
     }
     if is_new {
         state.start_offset = first_offset(node, replica, &key.group_id).await?;
     }
     if is_new || is_cut {
-        persister::write(node, key, state.as_update(leader_epoch)).await.map_err(told)?;
+        persister::write(node, key, state.as_update(leader_epoch)).await.map_err(returned)?;
     }
     Ok(state)
 }

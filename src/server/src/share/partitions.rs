@@ -255,8 +255,8 @@ async fn ask_coordinator(node: Arc<Node>, handle: Arc<SharePartitionHandle>, fir
         let Phase::Active(partition) = &mut state.phase else { return };
         if has_update {
             let written = partition.on_written(result.is_ok(), &settings, node.data_time());
-            for (_, answer) in state.acknowledgements.extract_if(.., |(write, _)| *write == written) {
-                let _ = answer.send(result.clone());
+            for (_, response) in state.acknowledgements.extract_if(.., |(write, _)| *write == written) {
+                let _ = response.send(result.clone());
             }
         }
         state.is_validating = false;
@@ -386,8 +386,8 @@ impl Acknowledged {
     pub async fn decided(self) -> Result<(), ApiError> {
         match self {
             Acknowledged::Decided(result) => result,
-            Acknowledged::Writing(answer) => {
-                answer.await.unwrap_or(Err(ApiError::bare(KafkaError::NotLeaderOrFollower)))
+            Acknowledged::Writing(response) => {
+                response.await.unwrap_or(Err(ApiError::bare(KafkaError::NotLeaderOrFollower)))
             }
         }
     }
@@ -407,9 +407,9 @@ pub fn acknowledge(
     let taken = partition.acknowledge(&member.member_id, all, settings, node.data_time());
     let acknowledged = match taken.inspect(|_| node.metrics.acknowledged(all)) {
         Ok(Some(write)) => {
-            let (answer, answered) = oneshot::channel();
-            state.acknowledgements.push((write, answer));
-            Acknowledged::Writing(answered)
+            let (response, responded) = oneshot::channel();
+            state.acknowledgements.push((write, response));
+            Acknowledged::Writing(responded)
         }
         decided => Acknowledged::Decided(decided.map(drop)),
     };

@@ -263,20 +263,20 @@ impl Loggers {
     /// Validates level changes, and applies them unless `validate_only` is set
     /// (`RuntimeLoggerManager.validateLogLevelConfigs`, `alterLogLevelConfigs`). Each change is (logger, operation
     /// code, level). Nothing changes if any of them is rejected.
-    pub fn alter(&self, changes: &[(&str, i8, Option<&str>)], validate_only: bool) -> Result<(), Refused> {
+    pub fn alter(&self, changes: &[(&str, i8, Option<&str>)], validate_only: bool) -> Result<(), Rejected> {
         let mut state = self.state.write();
         let mut new = Vec::with_capacity(changes.len());
         for (logger, op, level) in changes {
             let exists = || {
                 let text = format!("Logger {logger} does not exist!");
-                if state.exists(logger) { Ok(()) } else { Err(Refused(KafkaError::InvalidConfig, text)) }
+                if state.exists(logger) { Ok(()) } else { Err(Rejected(KafkaError::InvalidConfig, text)) }
             };
             match op {
                 0 => {
                     exists()?;
                     let text = level.unwrap_or("null");
                     let level = Level::settable(text).ok_or_else(|| {
-                        Refused(
+                        Rejected(
                             KafkaError::InvalidConfig,
                             format!(
                                 "Cannot set the log level of {logger} to {text} as it is not a supported log level. Valid \
@@ -295,7 +295,7 @@ impl Loggers {
                 }
                 2 => return Err(invalid("APPEND operation is not allowed for the BROKER_LOGGER resource")),
                 3 => return Err(invalid("SUBTRACT operation is not allowed for the BROKER_LOGGER resource")),
-                _ => return Err(Refused(KafkaError::UnknownServerError, String::new())),
+                _ => return Err(Rejected(KafkaError::UnknownServerError, String::new())),
             }
         }
         if validate_only {
@@ -343,10 +343,10 @@ impl Loggers {
 
 /// Why a change of levels was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refused(pub KafkaError, pub String);
+pub struct Rejected(pub KafkaError, pub String);
 
-fn invalid(text: &str) -> Refused {
-    Refused(KafkaError::InvalidRequest, text.to_owned())
+fn invalid(text: &str) -> Rejected {
+    Rejected(KafkaError::InvalidRequest, text.to_owned())
 }
 
 #[cfg(test)]
@@ -418,8 +418,8 @@ mod tests {
                 "Cannot set the log level of org.apache.kafka.raft.KafkaRaftClient to debug as it is not a supported log level. Valid log levels are DEBUG, ERROR, FATAL, INFO, TRACE, WARN",
             ),
         ] {
-            let Refused(error, told) = loggers.alter(&changes, false).unwrap_err();
-            assert_eq!((error.code(), told.as_str()), (code, text));
+            let Rejected(error, returned) = loggers.alter(&changes, false).unwrap_err();
+            assert_eq!((error.code(), returned.as_str()), (code, text));
         }
         loggers.alter(&[("root", 0, Some("TRACE"))], true).unwrap();
         assert_eq!(loggers.list(), before);

@@ -31,7 +31,7 @@ pub enum TopicMeter {
     FailedProduceRequests,
     TotalFetchRequests,
     FailedFetchRequests,
-    SchemaRefusedBatches,
+    SchemaRejectedBatches,
     SchemaDeferredBatches,
     RemoteCopyBytes,
     RemoteCopyRequests,
@@ -179,7 +179,7 @@ pub struct Metrics {
     pub repaired_bytes: Meter,
     /// These two meters count leaders that were missing committed records. The follower either refused to truncate and
     /// asked for another leader, or set the records aside.
-    pub truncations_refused: Meter,
+    pub truncations_rejected: Meter,
     pub truncations_set_aside: Meter,
     /// Bytes of logs that were checked, before a first read or in the background.
     pub log_bytes_checked: Meter,
@@ -260,7 +260,7 @@ impl Metrics {
     }
 
     /// Counts a served request. `mono_ms` ranges from its arrival to its response.
-    pub fn answered(&self, request: &'static str, version: i16, mono_ms: Range<u64>) {
+    pub fn on_response(&self, request: &'static str, version: i16, mono_ms: Range<u64>) {
         let took_ms = u32::try_from(mono_ms.end.saturating_sub(mono_ms.start)).unwrap_or(u32::MAX);
         let mut all = self.requests.get_or_default().lock();
         let requests = all.entry(request).or_default();
@@ -309,9 +309,9 @@ mod tests {
     #[test]
     fn quantiles_are_those_of_the_latest_requests_of_all_threads() {
         let metrics = Metrics::default();
-        (0..500).for_each(|_| metrics.answered("Produce", 9, 0..9_000));
+        (0..500).for_each(|_| metrics.on_response("Produce", 9, 0..9_000));
         std::thread::scope(|scope| {
-            scope.spawn(|| (1..=1024).for_each(|ms| metrics.answered("Produce", 9, 10_000..10_000 + ms)));
+            scope.spawn(|| (1..=1024).for_each(|ms| metrics.on_response("Produce", 9, 10_000..10_000 + ms)));
         });
         let produces = &metrics.requests()["Produce"];
         assert_eq!([0.5, 0.999].map(|share| produces.quantile_ms(share)), [512, 1023]);

@@ -42,7 +42,7 @@ pub use offset_map::{BYTES_PER_ENTRY, OffsetMap};
 use super::compaction_history::Source;
 use super::compaction_report::History;
 use super::deletion::{DeleteReason, Permit};
-use super::error::{Damage, ReadError, StorageError};
+use super::error::{Impact, ReadError, StorageError};
 use super::files::{CLEANED_SUFFIX, DELETED_SUFFIX, LogFiles, SWAP_SUFFIX, lock};
 use super::flush::FlushRequest;
 use super::integrity::manifest::ListedSegment;
@@ -98,7 +98,7 @@ pub enum CleanError {
 
 /// Classifies a failed sync. A file that could not be opened for lack of descriptors leaves the log unchanged.
 fn classify_sync_error(error: StorageError) -> CleanError {
-    if error.damage() == Damage::None { CleanError::Storage(error) } else { CleanError::Sync(error) }
+    if error.impact() == Impact::None { CleanError::Storage(error) } else { CleanError::Sync(error) }
 }
 
 impl From<ReadError> for CleanError {
@@ -392,7 +392,7 @@ impl Cleaning {
         self.check()?;
         let result = self.work_on_stage(pace);
         if let Err(CleanError::Storage(error) | CleanError::Sync(error)) = &result
-            && error.damage() == Damage::Log
+            && error.impact() == Impact::Log
         {
             // A truncation or a move aborts the cleaning and then shortens or removes its files, which is not
             // corruption.

@@ -17,7 +17,7 @@ pub enum StorageError {
         /// The file that could not grow.
         path: PathBuf,
     },
-    /// Any other I/O error. [`StorageError::damage`] returns what must go offline.
+    /// Any other I/O error. [`StorageError::impact`] returns what must go offline.
     #[error("{path}: {source}")]
     Io {
         /// The file that was touched.
@@ -34,7 +34,7 @@ pub enum StorageError {
 
 /// How much of the storage an error affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Damage {
+pub enum Impact {
     /// Nothing is affected: the process is out of descriptors or memory, or the error was reported before.
     None,
     /// The directory's disk is full.
@@ -47,16 +47,16 @@ pub enum Damage {
 
 impl StorageError {
     /// Returns what must be taken offline.
-    pub fn damage(&self) -> Damage {
+    pub fn impact(&self) -> Impact {
         match self {
-            StorageError::DiskFull { .. } => Damage::Full,
-            StorageError::Offline { .. } => Damage::None,
-            StorageError::Violated { .. } => Damage::Log,
+            StorageError::DiskFull { .. } => Impact::Full,
+            StorageError::Offline { .. } => Impact::None,
+            StorageError::Violated { .. } => Impact::Log,
             StorageError::Io { source, .. } => match Failure::of(source) {
-                Failure::Process => Damage::None,
-                Failure::File => Damage::Log,
+                Failure::Process => Impact::None,
+                Failure::File => Impact::Log,
                 // An out-of-space error that is not `DiskFull` comes from a failed sync.
-                Failure::Room | Failure::Device => Damage::Directory,
+                Failure::Space | Failure::Device => Impact::Directory,
             },
         }
     }
@@ -66,7 +66,7 @@ impl StorageError {
         match self {
             StorageError::DiskFull { .. } => true,
             StorageError::Offline { .. } | StorageError::Violated { .. } => false,
-            StorageError::Io { .. } => self.damage() == Damage::None,
+            StorageError::Io { .. } => self.impact() == Impact::None,
         }
     }
 
@@ -74,7 +74,7 @@ impl StorageError {
     pub fn new(path: impl Into<PathBuf>, source: io::Error) -> StorageError {
         let path = path.into();
         match Failure::of(&source) {
-            Failure::Room => StorageError::DiskFull { path },
+            Failure::Space => StorageError::DiskFull { path },
             _ => StorageError::Io { path, source },
         }
     }
@@ -127,7 +127,7 @@ pub enum LogError {
     },
     /// The log cannot be opened or changed without risk to its records. The string gives the reason.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// The log start may not pass the high watermark.
     #[error(
         "Cannot increment the log start offset to {offset} of partition {dir} since it is larger than the high \
@@ -158,7 +158,7 @@ impl LogError {
             LogError::Storage(error) => Some(error),
             LogError::Unreadable(error) => error.storage(),
             LogError::InconsistentTopicId { .. }
-            | LogError::Refused(_)
+            | LogError::Rejected(_)
             | LogError::AboveHighWatermark { .. }
             | LogError::NegativeOffset { .. }
             | LogError::OffsetOverflow { .. } => None,
@@ -291,9 +291,9 @@ mod tests {
 
     #[test]
     fn a_duplicated_error_has_the_same_scope() {
-        for (code, damage) in [(24, Damage::None), (5, Damage::Directory), (2, Damage::Log), (28, Damage::Full)] {
+        for (code, impact) in [(24, Impact::None), (5, Impact::Directory), (2, Impact::Log), (28, Impact::Full)] {
             let error = StorageError::new("/logs", io::Error::from_raw_os_error(code));
-            assert_eq!((error.damage(), error.duplicate().damage()), (damage, damage), "{code}");
+            assert_eq!((error.impact(), error.duplicate().impact()), (impact, impact), "{code}");
             assert_eq!(error.passes(), [24, 28].contains(&code));
         }
         let of_a_sync = StorageError::Io { path: "/logs".into(), source: io::Error::from_raw_os_error(28) };

@@ -212,11 +212,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut log = log_in(&dir);
         log.durability.recovery_point = 3;
-        let refused = as_in_release(|| append(&mut log));
-        assert!(matches!(refused, Err(AppendError::Storage(StorageError::Offline { .. }))), "{refused:?}");
+        let rejected = as_in_release(|| append(&mut log));
+        assert!(matches!(rejected, Err(AppendError::Storage(StorageError::Offline { .. }))), "{rejected:?}");
         assert!(log.is_offline() && !log.may_reopen() && append(&mut log).is_err());
         let error = log.violation().unwrap();
-        assert_eq!(error.damage(), Damage::Log);
+        assert_eq!(error.impact(), Impact::Log);
         assert!(error.to_string().contains("the recovery point 3 is above the flushed offset 0"), "{error}");
         assert_eq!(log.recovery_point(), 0, "the next start checks what was not synced");
         let params = OpenParams { clean_shutdown: false, ..OpenParams::default() };

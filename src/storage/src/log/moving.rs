@@ -55,14 +55,14 @@ pub enum MoveError {
     Target(#[from] StorageError),
     /// The current log's batches cannot be appended to another log.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
 }
 
 impl From<LogError> for MoveError {
     fn from(error: LogError) -> MoveError {
         match error {
             LogError::Storage(error) => MoveError::Target(error),
-            other => MoveError::Refused(other.to_string()),
+            other => MoveError::Rejected(other.to_string()),
         }
     }
 }
@@ -71,7 +71,7 @@ impl From<AppendError> for MoveError {
     fn from(error: AppendError) -> MoveError {
         match error {
             AppendError::Storage(error) => MoveError::Target(error),
-            other => MoveError::Refused(other.to_string()),
+            other => MoveError::Rejected(other.to_string()),
         }
     }
 }
@@ -169,7 +169,7 @@ impl FutureLog {
             // Copy the producer state, because a transaction that began in remote storage may be aborted in the copied
             // batches.
             let producers = current.producers_at(local_start).map_err(MoveError::Source)?;
-            self.log.start_behind_remote(start..local_start, (*current.epochs).clone(), &producers, now)?;
+            self.log.start_after_remote(start..local_start, (*current.epochs).clone(), &producers, now)?;
         } else if self.log.log_end_offset < current.log_start_offset {
             self.log.truncate_fully_and_start_at(current.log_start_offset, None, now)?;
         }
@@ -205,7 +205,7 @@ impl FutureLog {
         if plan.base_offset < at {
             // The log's start lies within a batch.
             if self.log.segments.iter().any(|s| s.size() > 0) {
-                return Err(MoveError::Refused(format!("{}: offset {at} lies within a batch", self.log.label)));
+                return Err(MoveError::Rejected(format!("{}: offset {at} lies within a batch", self.log.label)));
             }
             self.log.truncate_fully_and_start_at(plan.base_offset, Some(current.log_start_offset), now)?;
         }
@@ -269,7 +269,7 @@ impl FutureLog {
             let raised = current.increment_log_start_offset(self.log.log_start_offset);
             raised.map_err(|error| match error {
                 LogError::Storage(error) => MoveError::Source(ReadError::Storage(error)),
-                other => MoveError::Refused(other.to_string()),
+                other => MoveError::Rejected(other.to_string()),
             })?;
         }
         let view = current.snapshot();
@@ -279,8 +279,8 @@ impl FutureLog {
             return Ok(false);
         }
         self.log.copy_history_of(current);
-        if let Some(in_sync) = current.integrity.in_sync() {
-            self.log.note_in_sync(in_sync);
+        if let Some(isr_membership) = current.integrity.isr_membership() {
+            self.log.note_isr_membership(isr_membership);
         }
         self.flush(now)?;
         // Open both directories before any rename, so that a lack of file descriptors cannot prevent syncing the

@@ -20,7 +20,7 @@ impl SyncFailure {
             // These errors come from opening a file or directory, so no sync has run.
             Failure::Process => return Err(error),
             Failure::File if error.kind() == io::ErrorKind::NotFound => return Err(error),
-            Failure::Room => io::Error::other(error),
+            Failure::Space => io::Error::other(error),
             Failure::File | Failure::Device => error,
         };
         self.0.get_or_init(|| if Failure::of(&error) == Failure::File { error.kind() } else { io::ErrorKind::Other });

@@ -92,7 +92,7 @@ impl Log {
 
     /// Deletes all local records, and continues after the offsets `remote` with these epochs and producers
     /// (`TierStateMachine`). A crash leaves either that log, or one that has to be restarted again.
-    pub fn start_behind_remote(
+    pub fn start_after_remote(
         &mut self,
         remote: Range<i64>,
         mut epochs: EpochCache,
@@ -100,7 +100,7 @@ impl Log {
         now: Now,
     ) -> Result<(), LogError> {
         if decode_snapshot(producer_snapshot).is_none() {
-            return Err(LogError::Refused(format!("the producer snapshot at offset {} is corrupt", remote.end)));
+            return Err(LogError::Rejected(format!("the producer snapshot at offset {} is corrupt", remote.end)));
         }
         epochs.truncate_from_end(remote.end);
         epochs.truncate_from_start(remote.start);
@@ -193,7 +193,7 @@ impl LogSnapshot {
     }
 
     /// Reads an entire closed segment, and returns the offset of its first corrupt batch.
-    pub fn first_damage(&self, closed: &ClosedSegment) -> Result<Option<i64>, ReadError> {
+    pub fn first_corruption(&self, closed: &ClosedSegment) -> Result<Option<i64>, ReadError> {
         let mut next = closed.offsets.start.max(self.local_start_offset);
         while next < closed.offsets.end {
             let plan = match self.read(next, CHUNK_BYTES, closed.offsets.end, true) {

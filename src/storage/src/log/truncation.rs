@@ -7,7 +7,7 @@
 //! startup would mistake either for lost records.
 
 use super::deletion::{DeleteReason, Permit};
-use super::error::{Damage, LogError, ReadError, StorageError, check_offset, log_error_of_read};
+use super::error::{Impact, LogError, ReadError, StorageError, check_offset, log_error_of_read};
 use super::files::{
     INDEX_SUFFIX, LEADER_EPOCH_CHECKPOINT, LOG_SUFFIX, NameOwner, SNAPSHOT_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX,
     file_name, remove_if_exists, rename_if_exists,
@@ -314,7 +314,7 @@ impl Log {
             }
         }
         match prepared {
-            Err(error) if error.storage().is_some_and(|error| error.damage() == Damage::Directory) => Err(error),
+            Err(error) if error.storage().is_some_and(|error| error.impact() == Impact::Directory) => Err(error),
             prepared => Ok(prepared.is_ok() && self.active.size == 0),
         }
     }

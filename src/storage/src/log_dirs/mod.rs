@@ -20,4 +20,4 @@ pub use checkpoints::{CheckpointError, Offsets};
 pub use meta_properties::{MetaProperties, MetaPropertiesEnsemble, MetaPropertiesError};
 pub use names::{DirKind, PartitionDir};
 pub use scan::{LogDirScan, LogToOpen, ScanError, scan_log_dir, settle_replaced};
-pub use state::{DirState, LogDirs, Outcome, has_room};
+pub use state::{DirState, LogDirs, Outcome, has_space};

@@ -4,7 +4,7 @@
 
 use super::meta_properties::RESERVED_IDS;
 use super::names::parse_dir_name;
-use crate::log::{Damage, StorageError};
+use crate::log::{Impact, StorageError};
 use ottla_base::ids::Uuid;
 use ottla_base::storage::{Failure, OpenMode, Storage};
 use std::io::{self, ErrorKind};
@@ -134,13 +134,13 @@ impl LogDirs {
     pub fn on_error(&mut self, path: &Path, error: &StorageError) -> Outcome {
         // One log directory may be inside another.
         let dir = self.dirs.iter_mut().filter(|d| path.starts_with(&d.path)).max_by_key(|d| d.path.as_os_str().len());
-        let (state, outcome) = match error.damage() {
-            Damage::None => return Outcome::AsBefore,
-            Damage::Log if !dir.as_ref().is_some_and(|dir| dir.has_own_file_in(error)) => {
+        let (state, outcome) = match error.impact() {
+            Impact::None => return Outcome::AsBefore,
+            Impact::Log if !dir.as_ref().is_some_and(|dir| dir.has_own_file_in(error)) => {
                 return Outcome::ReplicaFailed;
             }
-            Damage::Full => (DirState::Full, Outcome::BecameFull),
-            Damage::Log | Damage::Directory => (DirState::Offline(error.to_string()), Outcome::WentOffline),
+            Impact::Full => (DirState::Full, Outcome::BecameFull),
+            Impact::Log | Impact::Directory => (DirState::Offline(error.to_string()), Outcome::WentOffline),
         };
         match dir {
             // An offline directory stays offline until a restart.
@@ -157,8 +157,8 @@ impl LogDirs {
         !std::mem::replace(&mut self.has_metadata_dir_failed, true)
     }
 
-    /// Records that space is available again ([`has_room`]). Returns whether the directory was full.
-    pub fn on_room(&mut self, path: &Path) -> bool {
+    /// Records that space is available again ([`has_space`]). Returns whether the directory was full.
+    pub fn on_space_available(&mut self, path: &Path) -> bool {
         match self.dirs.iter_mut().find(|d| d.path == path) {
             Some(dir) if dir.state == DirState::Full => {
                 dir.state = DirState::Online;
@@ -233,7 +233,7 @@ pub fn probe_writable(storage: &dyn Storage, dir: &Path) -> Result<(), StorageEr
 }
 
 /// Checks whether a full directory can accept appends again. An error gives the reason why not.
-pub fn has_room(storage: &dyn Storage, dir: &Path) -> io::Result<()> {
+pub fn has_space(storage: &dyn Storage, dir: &Path) -> io::Result<()> {
     let path = dir.join(PROBE_FILE);
     let written = storage.open(&path, OpenMode::Create).and_then(|file| file.write_all_at(&vec![0; PROBE_BYTES], 0));
     // Remove the file after a partial write too.
@@ -257,11 +257,11 @@ mod tests {
         assert_eq!(dirs.full_ids(), [Uuid::from_u128(200)]);
         assert_eq!(dirs.choose(|_| 0), Some(1));
         assert_eq!(dirs.online_ids().len(), 2, "a full directory is still registered");
-        assert!(dirs.on_room(&a));
+        assert!(dirs.on_space_available(&a));
         assert_eq!(dirs.choose(|index| usize::from(index == 0)), Some(1));
         assert_eq!(dirs.on_error(Path::new("/b/t-0/x.log"), &broken), Outcome::WentOffline);
         assert_eq!(dirs.on_error(&b, &full), Outcome::AsBefore);
-        assert!(!dirs.on_room(&b));
+        assert!(!dirs.on_space_available(&b));
         assert_eq!(dirs.offline_ids(), [Uuid::from_u128(100)]);
         assert_eq!(dirs.online_ids(), [Uuid::from_u128(200)]);
         assert!(!dirs.all_offline());
@@ -330,10 +330,10 @@ mod tests {
         let disk = SimStorage::new();
         disk.create_dir_all(Path::new("/a")).unwrap();
         disk.set_capacity(Some(PROBE_BYTES as u64 - 1));
-        assert!(has_room(&disk, Path::new("/a")).is_err());
+        assert!(has_space(&disk, Path::new("/a")).is_err());
         assert!(!disk.exists(&Path::new("/a").join(PROBE_FILE)));
         disk.set_capacity(None);
-        has_room(&disk, Path::new("/a")).unwrap();
+        has_space(&disk, Path::new("/a")).unwrap();
         assert!(!disk.exists(&Path::new("/a").join(PROBE_FILE)));
     }
 }

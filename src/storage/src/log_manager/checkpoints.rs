@@ -210,13 +210,18 @@ impl LogCheckpoints {
 
     /// Lowers the offsets of logs that are about to be truncated. Other entries keep their old values: a newer recovery
     /// point is valid only if the matching log start offset is checkpointed too.
-    pub fn lower(&mut self, storage: &dyn Storage, checkpoint: Checkpoint, cuts: &Offsets) -> Result<(), StorageError> {
+    pub fn lower(
+        &mut self,
+        storage: &dyn Storage,
+        checkpoint: Checkpoint,
+        truncations: &Offsets,
+    ) -> Result<(), StorageError> {
         let written = self.written(storage)?.of(checkpoint);
-        if !cuts.iter().any(|(partition, offset)| written.get(partition).is_some_and(|known| known > offset)) {
+        if !truncations.iter().any(|(partition, offset)| written.get(partition).is_some_and(|known| known > offset)) {
             return Ok(());
         }
         let mut now = written.clone();
-        for (partition, offset) in cuts {
+        for (partition, offset) in truncations {
             now.entry(partition.clone()).and_modify(|known| *known = (*offset).min(*known));
         }
         self.write(storage, checkpoint, now)
@@ -308,8 +313,8 @@ mod tests {
         assert!(known.insert(&disk, &("b".to_owned(), 0), [1, 2, 3]).is_err_and(|error| error.passes()));
         disk.calm();
         assert_eq!(on_disk(&disk)[1], of(&[("a", 5)]));
-        let cuts = Offsets::from([(("a".to_owned(), 0), 3)]);
-        known.lower(&disk, Checkpoint::RecoveryPoint, &cuts).unwrap();
+        let truncations = Offsets::from([(("a".to_owned(), 0), 3)]);
+        known.lower(&disk, Checkpoint::RecoveryPoint, &truncations).unwrap();
         assert_eq!(on_disk(&disk)[1], of(&[("a", 3)]));
         assert_eq!(known.get(&disk, Checkpoint::RecoveryPoint, &("a".to_owned(), 0)).unwrap(), Some(3));
     }

@@ -16,25 +16,25 @@ pub struct FailedLog {
     /// Whether the log was open when it failed, so only a restart can determine what its files hold.
     pub was_open: bool,
     /// Whether the failure was a shortage of resources, which may be transient. A full directory is handled separately.
-    pub lacked: bool,
+    pub is_shortage: bool,
 }
 
 impl FailedLog {
     /// Records the failure of an open log in `directory`.
     pub fn open(topic: Arc<str>, log: &Log, directory: usize, clean: bool) -> FailedLog {
-        let lacked = log.may_reopen();
-        FailedLog { topic, known: KnownLog::of(log, directory, clean), was_open: !lacked, lacked }
+        let is_shortage = log.may_reopen();
+        FailedLog { topic, known: KnownLog::of(log, directory, clean), was_open: !is_shortage, is_shortage }
     }
 
     /// Records a log that could not be opened.
     pub fn unopened(topic: Arc<str>, known: KnownLog, error: &LogError) -> FailedLog {
-        let lacked = error.storage().is_some_and(|error| error.passes() && !error.is_disk_full());
-        FailedLog { topic, known, was_open: false, lacked }
+        let is_shortage = error.storage().is_some_and(|error| error.passes() && !error.is_disk_full());
+        FailedLog { topic, known, was_open: false, is_shortage }
     }
 
     /// Whether this failure must be reported, given the one reported `before`.
     pub fn is_news(&self, before: Option<&FailedLog>) -> bool {
-        before.is_none_or(|before| before.lacked != self.lacked)
+        before.is_none_or(|before| before.is_shortage != self.is_shortage)
     }
 }
 

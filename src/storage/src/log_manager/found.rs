@@ -29,7 +29,7 @@ pub struct KnownLog {
     /// notified.
     pub was_missing: bool,
     /// Whether a truncation was interrupted.
-    pub is_half_cut: bool,
+    pub is_half_truncated: bool,
 }
 
 impl KnownLog {
@@ -50,7 +50,7 @@ impl KnownLog {
         let [log_start_offset, recovery_point, high_watermark] = Checkpoint::ALL.map(|checkpoint| checkpoint.of(log));
         let known =
             KnownLog { directory, recovery_point, log_start_offset, high_watermark, clean, ..KnownLog::default() };
-        KnownLog { is_half_cut: log.may_reopen(), ..known }
+        KnownLog { is_half_truncated: log.may_reopen(), ..known }
     }
 
     /// Returns this log's value for a checkpoint.
@@ -84,7 +84,7 @@ impl KnownLog {
 
     /// Whether `log`, just opened, ends before the offset that its checkpoints record as synced. Unsynced records that
     /// a power cut has lost do not count, because controllers expect that of every broker that has crashed.
-    pub fn is_cut_short(&self, log: &Log) -> bool {
+    pub fn is_truncated(&self, log: &Log) -> bool {
         let committed = if self.clean { self.high_watermark } else { 0 };
         let end = log.log_end_offset();
         let known_end = committed.max(self.recovery_point);
@@ -117,7 +117,7 @@ impl KnownLog {
             ..params
         };
         let mut log = Log::open(storage, dir, config, params, now)?;
-        if self.is_half_cut {
+        if self.is_half_truncated {
             log.sync_half_truncation()?;
         }
         log.claim(topic_id)?;

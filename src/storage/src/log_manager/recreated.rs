@@ -23,7 +23,7 @@ pub struct RecreatedLogs {
     dir: PathBuf,
     names: BTreeSet<(String, i32)>,
     /// The logs that have lost their ends, and have not been added to `names` yet.
-    cut_short: Vec<(String, i32)>,
+    truncated: Vec<(String, i32)>,
     unreported: BTreeSet<(Uuid, i32)>,
     unopened: BTreeSet<(Uuid, i32)>,
     /// The entries of `unreported` that an Apache Kafka controller does not elect for now, with their topic names.
@@ -46,9 +46,9 @@ impl RecreatedLogs {
         let names = match checkpoints::read(storage, &dir, FILE_NAME) {
             Ok(names) => names.into_keys().collect(),
             Err(CheckpointError::Io { path, source }) => return Err(StorageError::new(path, source)),
-            Err(damaged) => {
+            Err(corrupt) => {
                 tracing::error!(
-                    "Cannot read the list of logs that this broker had lost: {damaged}. The controller may treat such \
+                    "Cannot read the list of logs that this broker had lost: {corrupt}. The controller may treat such \
                      a log as complete, and electing it would lose records. Check the disk, and keep the other brokers \
                      running until this one is in sync."
                 );
@@ -59,7 +59,7 @@ impl RecreatedLogs {
         Ok(RecreatedLogs {
             dir,
             names,
-            cut_short: Vec::new(),
+            truncated: Vec::new(),
             unreported: BTreeSet::new(),
             unopened: BTreeSet::new(),
             passed_over: BTreeMap::new(),
@@ -88,13 +88,13 @@ impl RecreatedLogs {
     }
 
     /// Notes a log that has lost its end. Its checkpoints show that until they are rewritten.
-    pub fn found_cut_short(&mut self, partition: (String, i32)) {
-        self.cut_short.push(partition);
+    pub fn found_truncated(&mut self, partition: (String, i32)) {
+        self.truncated.push(partition);
     }
 
-    /// Adds the logs from `found_cut_short` to the list on disk, all at once: after a power cut there may be thousands.
-    pub fn write_cut_short(&mut self, storage: &dyn Storage) -> Result<(), StorageError> {
-        let partitions = std::mem::take(&mut self.cut_short);
+    /// Adds the logs from `found_truncated` to the list on disk, all at once: after a power cut there may be thousands.
+    pub fn write_truncated(&mut self, storage: &dyn Storage) -> Result<(), StorageError> {
+        let partitions = std::mem::take(&mut self.truncated);
         self.add(storage, partitions)
     }
 

@@ -36,9 +36,9 @@ impl Life {
     fn start(disk: &SimStorage) -> Life {
         let scan = scan_log_dir(disk, Path::new(DIR)).unwrap();
         let (mut manager, found) = LogManager::start(disk, [(Path::new(DIR), Some(&scan))]).unwrap();
-        let anew = KnownLog { is_new: true, ..KnownLog::default() };
+        let recreated = KnownLog { is_new: true, ..KnownLog::default() };
         let open = |name: (String, i32)| {
-            let known = found.logs.get(&name).copied().unwrap_or(anew);
+            let known = found.logs.get(&name).copied().unwrap_or(recreated);
             manager.prepare(disk, &known, &name).unwrap();
             let (dir, id) = (Path::new(DIR).join(log_dir_name(&name.0, name.1)), Uuid::from_u128(7));
             let opened = known.open(Arc::new(disk.clone()), &dir, id, LogConfig::default(), OpenParams::default(), NOW);
@@ -67,10 +67,10 @@ impl Life {
     }
 
     /// Truncates a log to 1, and reports to the manager whether that is synced.
-    fn cut(&mut self, name: &(String, i32), is_synced: bool) {
+    fn truncate(&mut self, name: &(String, i32), is_synced: bool) {
         let Life { disk, manager, logs, .. } = self;
-        let cuts = ByDirectory::from([(0, Offsets::from([(name.clone(), 1)]))]);
-        let truncation = manager.begin_truncation(disk, cuts).unwrap();
+        let truncations = ByDirectory::from([(0, Offsets::from([(name.clone(), 1)]))]);
+        let truncation = manager.begin_truncation(disk, truncations).unwrap();
         let log = logs.get_mut(name).unwrap();
         log.truncate_to(1, NOW).unwrap();
         if is_synced {
@@ -157,12 +157,12 @@ fn the_next_startup_syncs_a_directory_while_any_truncation_may_be_unsynced() {
     life.append(3);
     let note = Path::new(DIR).join(TRUNCATING);
     let [a, b] = names();
-    life.cut(&a, false);
+    life.truncate(&a, false);
     assert!(disk.exists(&note));
-    life.cut(&b, true);
+    life.truncate(&b, true);
     assert!(disk.exists(&note), "the other one is not synced yet");
     life.append(2);
-    life.cut(&a, true);
+    life.truncate(&a, true);
     assert!(!disk.exists(&note));
 }
 
@@ -175,7 +175,7 @@ fn a_truncation_does_not_change_the_checkpoints_of_other_logs() {
     life.append(2);
     let [a, b] = names();
     life.logs.get_mut(&b).unwrap().close_clean(NOW).unwrap();
-    life.cut(&a, true);
+    life.truncate(&a, true);
     let points = checkpoints::read(&disk, Path::new(DIR), Checkpoint::RecoveryPoint.name()).unwrap();
     assert_eq!(points, Offsets::from([(a, 1), (b, 3)]));
 }
@@ -214,7 +214,7 @@ fn epochs(log: &mut Log) -> Vec<i32> {
 fn a_log_whose_truncation_ran_out_of_descriptors_or_space_is_reopened_without_a_restart() {
     let (mut reopened, [name, _]) = (0, names());
     for (at, power) in (0..16).flat_map(|at| [(at, false), (at, true)]) {
-        for (cut_to, lacks_room) in [(1, false), (0, false), (0, true)] {
+        for (truncate_to, is_full) in [(1, false), (0, false), (0, true)] {
             let disk = disk();
             let mut life = Life::start(&disk);
             for _ in 0..3 {
@@ -225,16 +225,16 @@ fn a_log_whose_truncation_ran_out_of_descriptors_or_space_is_reopened_without_a_
             assert!(life.stop().is_empty());
             drop(life);
             let mut life = Life::start(&disk);
-            let cuts = ByDirectory::from([(0, Offsets::from([(name.clone(), cut_to)]))]);
-            let truncation = life.manager.begin_truncation(&disk, cuts).unwrap();
+            let truncations = ByDirectory::from([(0, Offsets::from([(name.clone(), truncate_to)]))]);
+            let truncation = life.manager.begin_truncation(&disk, truncations).unwrap();
             let log = life.logs.get_mut(&name).unwrap();
             log.release_idle();
-            if lacks_room {
+            if is_full {
                 disk.set_capacity(Some(disk.used()));
             } else {
                 disk.set_descriptors(Some(at));
             }
-            let cut = log.truncate_to(cut_to, NOW);
+            let cut = log.truncate_to(truncate_to, NOW);
             disk.calm();
             if cut.is_err() {
                 reopened += 1;
@@ -243,9 +243,9 @@ fn a_log_whose_truncation_ran_out_of_descriptors_or_space_is_reopened_without_a_
                 let (dir, id) = (log.dir(), Uuid::from_u128(7));
                 let (storage, config) = (Arc::new(disk.clone()), LogConfig::default());
                 *log = known.open(storage, &dir, id, config, OpenParams::default(), NOW).unwrap();
-                log.truncate_to(cut_to, NOW).unwrap();
+                log.truncate_to(truncate_to, NOW).unwrap();
             }
-            assert_eq!(log.log_end_offset(), cut_to);
+            assert_eq!(log.log_end_offset(), truncate_to);
             assert!(life.manager.end_truncation(&disk, truncation, &BTreeSet::from([name.clone()])).is_empty());
             for _ in 0..3 {
                 let batch = BatchBuilder::new(0).append_kv(1, None, Some(b"later")).build().unwrap();
@@ -259,7 +259,7 @@ fn a_log_whose_truncation_ran_out_of_descriptors_or_space_is_reopened_without_a_
             }
             let mut life = Life::start(&disk);
             let epochs = epochs(life.logs.get_mut(&name).unwrap());
-            assert!(epochs.iter().all(|epoch| *epoch == 2), "{at} {power} {cut_to}: {epochs:?}");
+            assert!(epochs.iter().all(|epoch| *epoch == 2), "{at} {power} {truncate_to}: {epochs:?}");
         }
     }
     assert!(reopened > 10, "{reopened}");

@@ -16,7 +16,7 @@ use std::ops::DerefMut;
 #[derive(Debug)]
 #[must_use = "the next startup syncs the whole directory"]
 pub struct Truncation {
-    cuts: ByDirectory<Offsets>,
+    truncations: ByDirectory<Offsets>,
 }
 
 impl<D: DerefMut<Target = LogCheckpoints>> LogManager<D> {
@@ -26,17 +26,17 @@ impl<D: DerefMut<Target = LogCheckpoints>> LogManager<D> {
     pub fn begin_truncation(
         &mut self,
         storage: &dyn Storage,
-        cuts: ByDirectory<Offsets>,
+        truncations: ByDirectory<Offsets>,
     ) -> Result<Truncation, (usize, StorageError)> {
-        for (directory, cuts) in &cuts {
+        for (directory, truncations) in &truncations {
             let known = self.of(*directory);
-            let mut lowered = Checkpoint::ALL.iter().map(|checkpoint| known.lower(storage, *checkpoint, cuts));
+            let mut lowered = Checkpoint::ALL.iter().map(|checkpoint| known.lower(storage, *checkpoint, truncations));
             lowered.try_for_each(|lowered| lowered).map_err(|error| (*directory, error))?;
         }
-        for directory in cuts.keys() {
+        for directory in truncations.keys() {
             self.of(*directory).begin_truncation(storage).map_err(|error| (*directory, error))?;
         }
-        Ok(Truncation { cuts })
+        Ok(Truncation { truncations })
     }
 
     /// Ends a truncation. `unsynced` are logs whose truncation failed or may be unsynced. Returns the directories whose
@@ -48,8 +48,9 @@ impl<D: DerefMut<Target = LogCheckpoints>> LogManager<D> {
         unsynced: &BTreeSet<(String, i32)>,
     ) -> ByDirectory<StorageError> {
         let mut failed = ByDirectory::new();
-        for (directory, cuts) in truncation.cuts {
-            let (left, done): (BTreeSet<_>, BTreeSet<_>) = cuts.into_keys().partition(|name| unsynced.contains(name));
+        for (directory, truncations) in truncation.truncations {
+            let (left, done): (BTreeSet<_>, BTreeSet<_>) =
+                truncations.into_keys().partition(|name| unsynced.contains(name));
             if let Err(error) = self.of(directory).end_truncation(storage, left, &done) {
                 failed.insert(directory, error);
             }

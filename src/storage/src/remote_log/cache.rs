@@ -102,7 +102,7 @@ pub struct Load<T> {
 pub enum Loaded {
     Window(Window),
     /// The load needs this many bytes, which [`WindowCache::grow`] has denied.
-    NoRoom(usize, Option<Continuation>),
+    NoMemory(usize, Option<Continuation>),
     Nothing,
 }
 
@@ -340,7 +340,7 @@ impl<T> WindowCache<T> {
                 self.loaded_bytes = self.loaded_bytes.saturating_add(bytes);
                 Slot { content: Content::Ready(Arc::new(window)), bytes, used_ms: now_ms, ..slot }
             }
-            Loaded::NoRoom(needed_bytes, after) => {
+            Loaded::NoMemory(needed_bytes, after) => {
                 if self.wait(place, Waiting { after, needed_bytes }, slot.turn_ms, now_ms) {
                     return;
                 }
@@ -442,8 +442,8 @@ impl<T> WindowCache<T> {
         if others().count() >= WAITING_MAX {
             return false;
         }
-        let room = self.sizes.waiting.saturating_sub(others().map(|slot| slot.bytes).sum());
-        if let Some(after) = waiting.after.as_mut().filter(|after| after.rest.len() > room) {
+        let remaining = self.sizes.waiting.saturating_sub(others().map(|slot| slot.bytes).sum());
+        if let Some(after) = waiting.after.as_mut().filter(|after| after.rest.len() > remaining) {
             after.rest = bytes::Bytes::new();
         }
         let bytes = waiting.after.as_ref().map_or(0, |after| after.rest.len());

@@ -78,7 +78,7 @@ struct Broker {
     /// When each load ends, and its second buffer.
     loads: Vec<(u64, Place, Loaded, Bytes)>,
     /// The last response with records.
-    answer: Option<FetchPlan>,
+    response: Option<FetchPlan>,
     releases: usize,
     /// When each request began, and its bytes.
     requests: Vec<(u64, usize)>,
@@ -87,7 +87,7 @@ struct Broker {
 impl Broker {
     /// Takes up to 1 MiB at `offset`, and returns the next offset.
     fn fetch(&mut self, partition: i32, offset: i64) -> i64 {
-        self.answer = None;
+        self.response = None;
         let readers = ((Uuid::nil(), partition), false);
         let Some(window) = self.cache.read((readers, offset), &EpochCache::default(), self.now_ms) else {
             let load = self.cache.demand((readers, offset), MIB, |_| true, self.now_ms);
@@ -102,8 +102,8 @@ impl Broker {
             Some((self.now_ms + LATENCY_MS, buffers.map(|_| self.memory.allocate(span.range.clone())).collect()))
         };
         self.cache.prefetch((readers, window.offsets.end), part_at, start, self.now_ms);
-        let (answer, next) = window.read(offset, MIB as u32, i64::MAX, true);
-        self.answer = Some(answer);
+        let (response, next) = window.read(offset, MIB as u32, i64::MAX, true);
+        self.response = Some(response);
         next
     }
 
@@ -122,15 +122,15 @@ impl Broker {
                 ends_ms
             }
             None if !self.cache.grow(place, needed_bytes, self.now_ms) => {
-                return self.cache.finish(place, Loaded::NoRoom(needed_bytes, after), self.now_ms);
+                return self.cache.finish(place, Loaded::NoMemory(needed_bytes, after), self.now_ms);
             }
             None => {
                 self.requests.push((self.now_ms, span.held_bytes()));
                 self.now_ms + LATENCY_MS
             }
         };
-        let cut = Window::cut(&part, position as u64, true, self.memory.allocate(position as u64..span.range.end));
-        let Ok(Cut::Window(mut window)) = cut else { panic!("{cut:?}") };
+        let cut = Window::parse(&part, position as u64, true, self.memory.allocate(position as u64..span.range.end));
+        let Ok(Parsed::Window(mut window)) = cut else { panic!("{cut:?}") };
         window.next.chunk_bytes = self.chunk_bytes;
         self.loads.push((ends_ms, place, Loaded::Window(window), self.memory.allocate(span.range)));
     }
@@ -220,12 +220,12 @@ fn more_compressed_partitions_than_fit_take_turns_and_load_each_chunk_once() {
 #[test]
 fn responses_that_are_never_sent_stay_within_the_limit_and_block_no_reader() {
     let mut broker = Broker { chunk_bytes: 4 << 20, ..Broker::default() };
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     let mut partitions = Vec::from_iter(1..=40);
     while !partitions.is_empty() {
         partitions.retain(|partition| {
             let next = broker.fetch(*partition, 0);
-            answers.extend(broker.answer.take());
+            responses.extend(broker.response.take());
             next == 0
         });
         broker.pause(100);
@@ -234,8 +234,8 @@ fn responses_that_are_never_sent_stay_within_the_limit_and_block_no_reader() {
     broker.cache.expire(broker.now_ms);
     assert_eq!(broker.memory.0.load(Ordering::Relaxed), 36 * MIB);
     assert!(broker.read(0, STEP_MS) >= 4);
-    drop(answers);
-    broker.answer = None;
+    drop(responses);
+    broker.response = None;
     broker.cache.expire(broker.now_ms + 11_000);
     assert_eq!((broker.cache.bytes(), broker.memory.0.load(Ordering::Relaxed)), (0, 0));
 }

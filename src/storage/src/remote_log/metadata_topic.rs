@@ -31,7 +31,7 @@ pub fn pin(topic: &str, overrides: &mut TopicOverrides) {
 }
 
 /// Returns why `key` of `topic` must not be changed to `value`, if so.
-pub fn refusal(topic: &str, key: &str, value: &str) -> Option<String> {
+pub fn rejection(topic: &str, key: &str, value: &str) -> Option<String> {
     let (_, safe) = PINNED.into_iter().find(|(pinned, _)| topic == TOPIC && *pinned == key)?;
     let why = "its records are the only trace of the segments in remote storage";
     (!is_harmless(key, value)).then(|| format!("{key} of {TOPIC} cannot be {value}: {why}. It must be {safe}."))

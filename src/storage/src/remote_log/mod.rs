@@ -37,4 +37,4 @@ pub use segment::{Event, RemoteSegment, SegmentKey, State, Update, metadata_key}
 pub use segments::RemoteSegments;
 pub use span::{Continuation, SPAN_BYTES, Span, loading_bytes};
 pub use tasks::{RemoteLogStats, Repair};
-pub use window::{AbortSearch, CorruptSegment, Cut, Window};
+pub use window::{AbortSearch, CorruptSegment, Parsed, Window};

@@ -32,7 +32,7 @@ pub struct RemoteLogStats {
 
 impl TieredLog<'_> {
     /// Returns the next repair, if the log needs one. The caller applies it and asks again.
-    pub fn mending(&self) -> Option<Repair> {
+    pub fn next_repair(&self) -> Option<Repair> {
         let start = self.log.log_start_offset;
         let local_start = self.log.local_start_offset;
         if start == local_start || self.part_at(start).is_some() {

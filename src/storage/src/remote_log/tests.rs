@@ -280,7 +280,7 @@ impl World {
             let (epochs, end) =
                 (EpochCache::parse(str::from_utf8(&data.leader_epochs).unwrap()).unwrap(), segment.offsets.end);
             let result =
-                replica.log.start_behind_remote(view.log_start_offset..end, epochs, &data.producer_snapshot, self.now);
+                replica.log.start_after_remote(view.log_start_offset..end, epochs, &data.producer_snapshot, self.now);
             replica.history = theirs.iter().filter(|it| header(it).next_offset() <= end).cloned().collect();
             self.seen.insert(if result.is_ok() { "a follower begins behind the store" } else { "that is interrupted" });
             result?;
@@ -311,7 +311,7 @@ impl World {
             let tiered = TieredLog { log: &view, remote };
             let is_trusting = self.bug == Some(Bug::TrustsTheRecord);
             log.set_copied_end(if is_trusting { tiered.copied_end() } else { tiered.confirmed_end(seen) });
-            match tiered.mending() {
+            match tiered.next_repair() {
                 Some(Repair::Epochs(older)) => {
                     self.seen.insert("epochs are restored");
                     let is_own = |entry: &EpochEntry| {
@@ -480,12 +480,12 @@ impl World {
         let mut window = loop {
             let read =
                 bytes.get(position as usize..end.min(part.segment.size) as usize).map(|it| bytes.slice_ref(it))?;
-            match Window::cut(&part, position, is_exact, read)
+            match Window::parse(&part, position, is_exact, read)
                 .inspect_err(|_| self.seen.extend(["corruption is detected"]))
                 .ok()?
             {
-                Cut::Window(window) => break window,
-                Cut::Needs(next) => {
+                Parsed::Window(window) => break window,
+                Parsed::Needs(next) => {
                     (is_exact, position, end) = (is_exact || next.start > position, next.start, next.end)
                 }
             }
@@ -672,7 +672,7 @@ impl Replica {
         self.log
             .append_as_follower(&batch, i32::MAX, now)
             .map(drop)
-            .map_err(|error| LogError::Refused(error.to_string()))
+            .map_err(|error| LogError::Rejected(error.to_string()))
     }
 }
 

@@ -43,7 +43,7 @@ impl RemoteSegment {
 
 /// The result of parsing downloaded bytes into batches.
 #[derive(Debug)]
-pub enum Cut {
+pub enum Parsed {
     Window(Window),
     /// The bytes contain no complete batch of the requested offsets. The next one lies in this range.
     Needs(Range<u64>),
@@ -82,7 +82,7 @@ impl AsRef<[u8]> for Borrowed {
 impl Window {
     /// Returns the batches of `part` in `bytes`, which lie at `position` of its segment. `is_exact` says that a batch
     /// before `part` is known to end at that position.
-    pub fn cut(part: &Part, position: u64, is_exact: bool, bytes: Bytes) -> Result<Cut, CorruptSegment> {
+    pub fn parse(part: &Part, position: u64, is_exact: bool, bytes: Bytes) -> Result<Parsed, CorruptSegment> {
         let Part { segment, offsets } = part;
         let mut next = segment.offsets.start;
         let mut from = 0;
@@ -144,7 +144,7 @@ impl Window {
         }
         let behind = position + at as u64;
         let has_all = position + bytes.len() as u64 >= segment.size;
-        let is_cut_short = stop.is_ok() && !is_at_end && !ends.is_empty();
+        let is_truncated = stop.is_ok() && !is_at_end && !ends.is_empty();
         let (end, len) = match (ends.last(), stop, suspect) {
             (Some(last), ..) => *last,
             (None, Err(corrupt), _) => return Err(corrupt),
@@ -157,14 +157,14 @@ impl Window {
             }
             (None, Ok(needed), suspect) => {
                 let from = suspect.map_or(behind, |(at, _)| position + at as u64);
-                return Ok(Cut::Needs(from..segment.size.min(behind + needed as u64)));
+                return Ok(Parsed::Needs(from..segment.size.min(behind + needed as u64)));
             }
         };
         ends.shrink_to_fit();
-        let rest = if is_cut_short { bytes.slice(from + len..) } else { Bytes::new() };
+        let rest = if is_truncated { bytes.slice(from + len..) } else { Bytes::new() };
         let next =
             Continuation { segment: segment.key.id, position: position + (from + len) as u64, rest, chunk_bytes: 1 };
-        Ok(Cut::Window(Window {
+        Ok(Parsed::Window(Window {
             offsets: offsets.start..end,
             leader_epoch: None,
             held_bytes: bytes.len() + ends.len() * size_of::<(i64, usize)>(),

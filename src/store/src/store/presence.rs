@@ -21,7 +21,7 @@ use ottla_storage::remote_log::RemoteSegment;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Presence {
     /// The store has all three objects of the segment, with the sizes that the manifest names.
-    Whole,
+    Complete,
     /// The store has only a part of the segment.
     Incomplete,
     Absent,
@@ -47,7 +47,7 @@ impl Store {
             let stored_bytes = manifest.compressed.as_ref().and_then(|bounds| bounds.last().copied());
             log_bytes == stored_bytes.unwrap_or(segment.size) && manifest.indexes.iter().all(|it| it.end <= index_bytes)
         });
-        Ok(if is_complete { Presence::Whole } else { Presence::Incomplete })
+        Ok(if is_complete { Presence::Complete } else { Presence::Incomplete })
     }
 
     /// Whether the store has the segment's records. An upload writes them first, and a deletion removes them last.

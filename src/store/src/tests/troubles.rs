@@ -73,12 +73,12 @@ async fn a_request_without_a_response_is_retried() {
 #[tokio::test]
 async fn shutdown_aborts_open_uploads_and_rejects_new_ones() {
     let has_part = Arc::new(Notify::new());
-    let tell = Arc::clone(&has_part);
+    let report = Arc::clone(&has_part);
     let server = Server::start(move |seen| {
         if !seen.line.contains("partNumber") {
             return Reply::Usual;
         }
-        tell.notify_one();
+        report.notify_one();
         Reply::Never
     });
     let store = server.s3(&[LONG_TIMEOUT]);

@@ -23,7 +23,7 @@ impl Side {
     pub const BOTH: [Side; 2] = [Side::Follower, Side::Leader];
 
     /// The broker setting for the throttle rate.
-    pub fn rate_key(self) -> &'static str {
+    pub fn rate_setting(self) -> &'static str {
         match self {
             Side::Follower => "follower.replication.throttled.rate",
             Side::Leader => "leader.replication.throttled.rate",
@@ -31,7 +31,7 @@ impl Side {
     }
 
     /// The topic setting that lists the throttled replicas.
-    pub fn list_key(self) -> &'static str {
+    pub fn list_setting(self) -> &'static str {
         match self {
             Side::Follower => "follower.replication.throttled.replicas",
             Side::Leader => "leader.replication.throttled.replicas",

@@ -106,7 +106,7 @@ impl Throttles {
                 if holder.name.is_empty() { "all brokers".to_owned() } else { format!("broker {}", holder.name) };
             for (side, value) in self.rates_of(holder).await?.into_iter().filter(|(_, it)| !marks::is_own_rate(it)) {
                 let rate = value.trim().parse().map_or(value.clone(), bytes);
-                let key = side.rate_key();
+                let key = side.rate_setting();
                 sentences.push(format!("Your {key} of {rate}/s for {whose} stays, and applies instead of --throttle."));
             }
         }
@@ -211,7 +211,7 @@ impl Throttles {
             let set = self.rates_of(&holder).await?;
             let is_due = |side: &Side| set.get(side).is_none_or(|value| marks::is_own_rate(value) && *value != own);
             let due = Side::BOTH.into_iter().filter(is_due);
-            let changes: Vec<_> = due.map(|side| (side.rate_key(), Change::Set(own.clone()))).collect();
+            let changes: Vec<_> = due.map(|side| (side.rate_setting(), Change::Set(own.clone()))).collect();
             if !changes.is_empty() {
                 self.client.change_configs(&holder, &changes).await?;
             }
@@ -232,7 +232,7 @@ impl Throttles {
         let mut has_found = false;
         for holder in self.rate_resources(if self.has_default_rates { &none } else { live }) {
             let own = self.rates_of(&holder).await?.into_iter().filter(|(_, value)| marks::is_own_rate(value));
-            let changes: Vec<_> = own.map(|(side, _)| (side.rate_key(), change.clone())).collect();
+            let changes: Vec<_> = own.map(|(side, _)| (side.rate_setting(), change.clone())).collect();
             if !changes.is_empty() {
                 self.client.change_configs(&holder, &changes).await?;
                 has_found = true;
@@ -277,28 +277,28 @@ impl Throttles {
 
     /// Returns the verbatim rates that are set directly on this resource.
     async fn rates_of(&self, holder: &Resource) -> Result<BTreeMap<Side, String>> {
-        let keys = Side::BOTH.map(Side::rate_key);
-        let mut described = self.client.describe_config_keys(std::slice::from_ref(holder), Some(&keys)).await;
+        let keys = Side::BOTH.map(Side::rate_setting);
+        let mut described = self.client.describe_config_properties(std::slice::from_ref(holder), Some(&keys)).await;
         let entries = described.pop().transpose()?.unwrap_or_default();
-        let rate = |side: Side| Some((side, value_of(&entries, holder, side.rate_key())?));
+        let rate = |side: Side| Some((side, value_of(&entries, holder, side.rate_setting())?));
         Ok(Side::BOTH.into_iter().filter_map(rate).collect())
     }
 
     /// Reads the lists of throttled replicas. Deleted topics are omitted.
     async fn read(&self, topics: &[String]) -> Result<BTreeMap<(String, Side), List>> {
-        let keys = Side::BOTH.map(Side::list_key);
+        let keys = Side::BOTH.map(Side::list_setting);
         let mut lists = BTreeMap::new();
         for topics in topics.chunks(TOPICS_PER_REQUEST) {
             let resources: Vec<_> = topics.iter().map(|name| topic(name)).collect();
             for (resource, entries) in
-                resources.iter().zip(self.client.describe_config_keys(&resources, Some(&keys)).await)
+                resources.iter().zip(self.client.describe_config_properties(&resources, Some(&keys)).await)
             {
                 let entries = match entries {
                     Err(error) if error.code == codes::UNKNOWN_TOPIC_OR_PARTITION => continue,
                     entries => entries?,
                 };
                 for side in Side::BOTH {
-                    let value = value_of(&entries, resource, side.list_key()).unwrap_or_default();
+                    let value = value_of(&entries, resource, side.list_setting()).unwrap_or_default();
                     lists.insert((resource.name.clone(), side), List::of(&value));
                 }
             }
@@ -311,7 +311,7 @@ impl Throttles {
         if let Change::Append(entries) = &change {
             self.lists.insert((name.to_owned(), side), List::of(&entries.join(",")));
         }
-        match self.client.change_configs(&topic(name), &[(side.list_key(), change)]).await {
+        match self.client.change_configs(&topic(name), &[(side.list_setting(), change)]).await {
             Err(error) if error.code == codes::UNKNOWN_TOPIC_OR_PARTITION => Ok(()),
             result => result,
         }

@@ -267,7 +267,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unmatched_list_is_told_to_repeat_the_option() {
+    fn an_unmatched_list_gets_a_hint_to_repeat_the_option() {
         assert!(unmatched_keep("a,b").ends_with(" matched nothing. Repeat the option for each field."));
         assert_eq!(unmatched_keep("a"), "--keep a matched nothing. Names are case-sensitive.");
     }

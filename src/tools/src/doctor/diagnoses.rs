@@ -9,7 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ottla_client::{Config, Properties};
 use ottla_security::http::header::{AUTHORIZATION, HeaderValue};
-use ottla_security::http::{self, Answer, Method, Proxies, StatusCode, Url};
+use ottla_security::http::{self, CompleteResponse, Method, Proxies, StatusCode, Url};
 use ottla_security::{JavaOptions, Keys, jaas};
 use serde_json::Value;
 use std::fmt;
@@ -107,7 +107,7 @@ fn login(keys: &Keys, config: &Config) -> Option<HeaderValue> {
     HeaderValue::from_str(&format!("Basic {}", STANDARD.encode(login))).ok()
 }
 
-fn rejection(Answer { status, body }: &Answer) -> Cause {
+fn rejection(CompleteResponse { status, body }: &CompleteResponse) -> Cause {
     let (json, text) = (serde_json::from_slice::<Value>(body).unwrap_or_default(), String::from_utf8_lossy(body));
     let sentence = json["error"].as_str().unwrap_or(&text).trim().trim_end_matches('.');
     let sentence = String::from_iter(sentence.chars().take(ERROR_CHARS_MAX));

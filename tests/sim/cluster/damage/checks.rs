@@ -41,7 +41,7 @@ impl World {
         }
         let mut next = log.log_start_offset + self.rng.below((log.high_watermark - log.log_start_offset) as u64) as i64;
         let plan = log.read(next, 1_000, log.high_watermark, true);
-        let Some(plan) = self.unless_damaged(id, key, plan)? else { return Ok(()) };
+        let Some(plan) = self.unless_corrupt(id, key, plan)? else { return Ok(()) };
         if self.damage.is_rotten(id, key) {
             return Ok(());
         }
@@ -130,7 +130,7 @@ impl World {
     }
 
     /// Finds a corrupted replica that is not fully repaired yet.
-    pub fn what_is_damaged(&self) -> Option<String> {
+    pub fn what_is_corrupt(&self) -> Option<String> {
         self.damage.harmed.iter().find_map(|(id, key)| {
             let (machine, committed) = (&self.machines[*id as usize - 1], &self.truth.partitions[key]);
             let replica = machine.replica(*key)?;
@@ -179,7 +179,7 @@ impl Committed {
             return unsound.or(other).map(|what| format!("{what} is damaged"));
         }
         let mut expected = self.batches.values().filter(|batch| is_live(batch));
-        let lacking = expected.find(|batch| !held.any(|held| held.bytes == batch.bytes));
-        lacking.map(|batch| format!("it lacks the batch at {}", batch.base))
+        let missing = expected.find(|batch| !held.any(|held| held.bytes == batch.bytes));
+        missing.map(|batch| format!("it lacks the batch at {}", batch.base))
     }
 }

@@ -101,11 +101,11 @@ pub fn is_accounted_for(disk: &SimStorage, topic: &str, segment: &SegmentFile) -
     let base = segment.path.file_stem().and_then(|stem| stem.to_str()?.parse::<i64>().ok()).unwrap_or(-1);
     let manifest = disk.read(&dir_of_topic(topic).join(MANIFEST)).unwrap_or_default();
     let is_checksum = |word: &str| word.len() == 8 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let is_whole = |line: &&str| line.split(' ').nth(5).is_some_and(is_checksum);
+    let is_complete = |line: &&str| line.split(' ').nth(5).is_some_and(is_checksum);
     paths(disk, topic, ".log").last() == Some(&segment.path)
         || String::from_utf8_lossy(&manifest)
             .lines()
-            .filter(is_whole)
+            .filter(is_complete)
             .any(|line| line.starts_with(&format!("segment {base} ")))
 }
 

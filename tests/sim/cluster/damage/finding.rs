@@ -40,7 +40,7 @@ impl World {
     }
 
     /// Returns the result of a read, or `None` if it failed on a corrupted replica.
-    pub fn unless_damaged<T>(&mut self, id: i32, key: Key, result: Result<T, ReadError>) -> Run<Option<T>> {
+    pub fn unless_corrupt<T>(&mut self, id: i32, key: Key, result: Result<T, ReadError>) -> Run<Option<T>> {
         match result {
             Ok(read) => Ok(Some(read)),
             Err(error) if self.damage.is_harmed(id, key) && !self.machine(id).disk.is_stopped() => {

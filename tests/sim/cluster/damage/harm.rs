@@ -43,7 +43,7 @@ pub enum Harm {
     /// Any file that the directory listing shows, so that no kind of file is forgotten.
     AnyFile,
     /// The tail of a log is lost together with all evidence of it. Only its followers can notice.
-    CutWithoutTrace,
+    TruncatedWithoutTrace,
     /// A bit flips under a running process.
     Rot,
     ClockAhead,
@@ -75,7 +75,9 @@ impl World {
             Harm::ClockAhead => return self.expire_by_wrong_clock(id),
             Harm::HungDisk => self.hang_disk(id),
             Harm::NewDisk | Harm::RestoredDisk if !self.may_lose_writes(id) => {}
-            Harm::CutWithoutTrace => self.truth.held_by(id).into_iter().try_for_each(|key| self.cut_log(id, key))?,
+            Harm::TruncatedWithoutTrace => {
+                self.truth.held_by(id).into_iter().try_for_each(|key| self.truncate_log(id, key))?
+            }
             Harm::AnyFile => (0..4).try_for_each(|_| self.corrupt_any_file(id))?,
             Harm::NewDisk => self.replace_disk(id)?,
             Harm::RestoredDisk => self.restore_disk(id)?,
@@ -112,8 +114,9 @@ impl World {
             held.ok().flatten().is_some_and(|held| held.epoch == last.epoch)
         };
         let mut others = committed.registration.replicas.iter().copied().filter(|other| *other != id);
-        others
-            .any(|other| committed.answerable.contains(&other) && !self.damage.is_harmed(other, key) && has_last(other))
+        others.any(|other| {
+            committed.responsible.contains(&other) && !self.damage.is_harmed(other, key) && has_last(other)
+        })
     }
 
     pub(super) fn count_as_harmed(&mut self, id: i32, key: Key) {
@@ -159,7 +162,7 @@ impl World {
 
     fn replace_disk(&mut self, id: i32) -> Run {
         self.did(id, "disk replaced", Path::new(LOG_DIR));
-        let is_needed = self.machines.iter().any(|other| other.is_voter() && other.id != id && !other.is_whole);
+        let is_needed = self.machines.iter().any(|other| other.is_voter() && other.id != id && !other.is_intact);
         if self.machine(id).is_voter() && is_needed {
             return remove_all_but_metadata(&self.machine(id).disk);
         }
@@ -252,7 +255,7 @@ impl World {
 
     /// Removes all but the oldest segments, and the checkpoints that would reveal the loss. Does nothing unless every
     /// other replica has checkpointed a higher high watermark and `min.insync.replicas` is at least 2.
-    fn cut_log(&mut self, id: i32, key: Key) -> Run {
+    fn truncate_log(&mut self, id: i32, key: Key) -> Run {
         let (disk, log_dir) = (self.machine(id).disk.clone(), Path::new(LOG_DIR));
         let committed = &self.truth.partitions[&key];
         let name = (committed.topic.clone(), key.1);
@@ -318,8 +321,8 @@ impl World {
         let are_all = |holds: fn(&Batch, &Batch) -> bool| {
             around.is_some_and(|around| around.windows(2).all(|pair| holds(&pair[0].1, &pair[1].1)))
         };
-        let is_offset_told = !self.truth.partitions[&key].is_compacted || are_all(|a, b| a.last + 1 == b.base);
-        let first = usize::from(!is_offset_told);
+        let is_offset_returned = !self.truth.partitions[&key].is_compacted || are_all(|a, b| a.last + 1 == b.base);
+        let first = usize::from(!is_offset_returned);
         let (what, mut field) = FIELDS[first + self.rng.below((FIELDS.len() - first) as u64) as usize].clone();
         if field == EPOCH && !are_all(|a, b| a.epoch == b.epoch) {
             field.end -= 1;

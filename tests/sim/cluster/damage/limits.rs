@@ -12,7 +12,7 @@ impl World {
         let Some(committed) = self.truth.partitions.get(&key).filter(|_| self.damage.is_harmed(id, key)) else {
             return;
         };
-        let was_alone = committed.answerable.iter().eq([&id]);
+        let was_alone = committed.responsible.iter().eq([&id]);
         self.damage.has_hit_known_limit |= was_alone && (high_watermark..committed.end).contains(&end);
     }
 

@@ -111,19 +111,19 @@ impl World {
     pub fn run_damage(&mut self) -> Run {
         if self.has_transactions {
             self.begin_transactions()?;
-            self.damage_and_heal()?;
+            self.corrupt_and_heal()?;
             return self.read_all_transactions();
         }
         while self.producers.is_empty() && self.now < HEALING_MS {
             self.step()?;
         }
-        self.damage_and_heal()?;
-        self.damage_and_heal()?;
+        self.corrupt_and_heal()?;
+        self.corrupt_and_heal()?;
         self.backdate_time_indexes()?;
         self.refetch_corrupt_batches()
     }
 
-    fn damage_and_heal(&mut self) -> Run {
+    fn corrupt_and_heal(&mut self) -> Run {
         self.is_calm = false;
         for _ in 0..3 {
             self.run_for(100, 500)?;
@@ -137,7 +137,7 @@ impl World {
         let (mut stops_all, mut cleanly_in) = (self.rng.one_in(2), [1, 2, u64::MAX][self.rng.below(3) as usize]);
         if self.rng.one_in(10) {
             // A replica is elected without a comparison of logs only after clean shutdowns.
-            (victims, stops_all, cleanly_in) = (vec![(brokers[0], Harm::CutWithoutTrace)], true, 1);
+            (victims, stops_all, cleanly_in) = (vec![(brokers[0], Harm::TruncatedWithoutTrace)], true, 1);
         }
         let mut stopped = self.shuffled_brokers();
         stopped.retain(|id| {

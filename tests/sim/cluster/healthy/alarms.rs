@@ -22,7 +22,7 @@ impl World {
 
     /// Checks a log that has just been opened.
     pub fn check_opened_intact(&self, id: i32, key: Key, known: &KnownLog, log: &Log) -> Run {
-        let is_false_alarm = self.is_healthy(key) && known.is_cut_short(log);
+        let is_false_alarm = self.is_healthy(key) && known.is_truncated(log);
         ensure!(!is_false_alarm, "{id} reports that healthy {} has lost its end", log.dir().display());
         self.check_nothing_aside(id, key)
     }

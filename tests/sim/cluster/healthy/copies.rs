@@ -47,7 +47,7 @@ impl World {
         let Some(applied) = applied.filter(|_| leads && self.is_healthy(key)) else { return Ok(()) };
         // A replica leaves the ISR some time after its last fetch, so only half of the promised time is demanded.
         let has_just_left = |other: &&i32| {
-            let last = self.health.last_in_sync.get(&(**other, key));
+            let last = self.health.last_in_isr.get(&(**other, key));
             !applied.isr.contains(other) && last.is_some_and(|(_, until)| self.now < until + HOLD_MS / 2)
         };
         let end_of = |other: &i32| Some((self.truth.log_ends.get(&(*other, key))?.1, *other));

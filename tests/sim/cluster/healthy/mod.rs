@@ -52,7 +52,7 @@ pub struct Health {
     /// Whether a disk may have lost or changed data. That ends the checks.
     pub has_disk_fault: bool,
     /// The last partition epoch in which each replica was in the ISR, and when that epoch ended.
-    last_in_sync: BTreeMap<(i32, Key), (i32, u64)>,
+    last_in_isr: BTreeMap<(i32, Key), (i32, u64)>,
     /// The tombstones and markers that each replica's current cleaning has to retain, and for which broker.
     owed: BTreeMap<(i32, Key), (i32, Vec<i64>)>,
     /// For an ISR member and a replica outside the ISR, the partition epoch at the member's last such checkpoint.

@@ -19,8 +19,8 @@ impl World {
         if after.has_leader() && ![&before.isr, &before.elr].iter().any(|it| it.contains(&after.leader)) {
             health.unclean_epochs.insert(key, after.leader_epoch);
         }
-        health.last_in_sync.extend(before.isr.iter().map(|id| ((*id, key), (before.partition_epoch, self.now))));
-        health.last_in_sync.retain(|(id, of), _| *of != key || after.replicas.contains(id));
+        health.last_in_isr.extend(before.isr.iter().map(|id| ((*id, key), (before.partition_epoch, self.now))));
+        health.last_in_isr.retain(|(id, of), _| *of != key || after.replicas.contains(id));
         health.outlived.retain(|(a, b, of), _| *of != key || after.replicas.contains(a) && after.replicas.contains(b));
     }
 
@@ -61,7 +61,7 @@ impl World {
         let has_controller = self.ids().filter_map(|id| process(id)?.core.as_ref()).any(|core| core.is_active());
         let serves = |id: i32| process(id).is_some_and(|it| it.serves() && !it.is_leaving());
         let is_outdated = |id: i32| {
-            let last_epoch = self.health.last_in_sync.get(&(id, key)).map(|(epoch, _)| epoch);
+            let last_epoch = self.health.last_in_isr.get(&(id, key)).map(|(epoch, _)| epoch);
             let has_outlived = |by: &i32| serves(*by) && self.health.outlived.get(&(*by, id, key)) > last_epoch;
             process(id).is_none() && state.replicas.iter().any(has_outlived)
         };

@@ -15,7 +15,7 @@ use ottla_replication::partition::{FetchPosition, Follow, FollowError, Partition
 use std::collections::BTreeSet;
 
 /// How long a follower waits for a response, in addition to `FETCH_WAIT_MS`.
-const PATIENCE_MS: u64 = 200;
+const RESPONSE_TIMEOUT_MS: u64 = 200;
 
 impl World {
     /// Starts fetching a partition from the leader that new metadata names.
@@ -68,8 +68,8 @@ impl World {
         let deletion_of = |key: &Key| Some((*key, process.replicas.get(key)?.partition.log().deleted_prefix()?));
         let deletions = positions.keys().filter_map(deletion_of).collect();
         let request = FollowerRequest { broker: id, broker_epoch: process.epoch, positions, deletions, bytes_max };
-        let patience = FETCH_WAIT_MS + PATIENCE_MS;
-        let token = self.call(id, leader, Call::Fetch(request), Purpose::Fetch(leader), patience);
+        let timeout = FETCH_WAIT_MS + RESPONSE_TIMEOUT_MS;
+        let token = self.call(id, leader, Call::Fetch(request), Purpose::Fetch(leader), timeout);
         self.process(id)?.fetchers.entry(leader).or_default().call = Some(token);
         Ok(())
     }
@@ -84,8 +84,8 @@ impl World {
         match reply {
             Reply::Fetched(partitions) => {
                 fetcher.backoff = 0;
-                for (key, answer) in partitions {
-                    self.take_over(id, leader, key, answer)?;
+                for (key, response) in partitions {
+                    self.take_over(id, leader, key, response)?;
                 }
                 self.due(id, 0, if is_slow { 500 } else { 2 }, Task::Fetch(leader));
             }
@@ -110,7 +110,7 @@ impl World {
         self.try_asking(id, Ask { wish: Wish::Fence, request, until })
     }
 
-    fn take_over(&mut self, id: i32, leader: i32, key: Key, answer: Result<FetchedPartition, KafkaError>) -> Run {
+    fn take_over(&mut self, id: i32, leader: i32, key: Key, response: Result<FetchedPartition, KafkaError>) -> Run {
         let bug = self.bug;
         let process = self.process(id)?;
         let Some(replica) = process.replicas.get(&key) else { return Ok(()) };
@@ -124,24 +124,24 @@ impl World {
             asked = position;
         }
         let counts = position == Some(asked);
-        let FetchedPartition { fetched, deleted_prefix, history } = match answer {
-            Ok(answer) => answer,
+        let FetchedPartition { fetched, deleted_prefix, history } = match response {
+            Ok(response) => response,
             Err(error) if Remedy::of(error, &asked, RemoteRecords::None) == Remedy::AskLogRange => {
                 let (epoch, waits) = (asked.leader_epoch, bug == Some(Bug::WaitsForSilentLeader));
                 self.leave_out(id, leader, key)?;
-                let patience_ms = if waits { FOR_EVER_MS } else { PATIENCE_MS };
+                let timeout_ms = if waits { FOR_EVER_MS } else { RESPONSE_TIMEOUT_MS };
                 let purpose = Purpose::LogRange(leader, key, asked);
-                let token = self.call(id, leader, Call::LogRange(key, epoch), purpose, patience_ms);
+                let token = self.call(id, leader, Call::LogRange(key, epoch), purpose, timeout_ms);
                 self.process(id)?.fetchers.entry(leader).or_default().call = waits.then_some(token);
                 return Ok(());
             }
-            Err(error) if Remedy::of(error, &asked, RemoteRecords::None) == Remedy::PassDamage => {
+            Err(error) if Remedy::of(error, &asked, RemoteRecords::None) == Remedy::SkipCorruption => {
                 // The response has the offset at which the leader's log continues.
                 let replica = self.machine(leader).process.as_mut().and_then(|process| process.replicas.get_mut(&key));
                 let view = replica.map(|it| it.partition.view()).filter(|view| view.leader_epoch == asked.leader_epoch);
                 let end = view.and_then(|view| view.log.lost_from(asked.fetch_offset));
                 let follow =
-                    self.following(id, leader, key, |partition, now| partition.on_leader_damaged(&asked, end, now))?;
+                    self.following(id, leader, key, |partition, now| partition.on_leader_corrupt(&asked, end, now))?;
                 return follow.map_or(Ok(()), |follow| self.follow(id, key, &asked, follow));
             }
             Err(error) => {
@@ -190,14 +190,14 @@ impl World {
         let position = self.machine(id).replica(key).and_then(|replica| replica.partition.fetch_position());
         if let Some(obstacle) = Obstacle::after_news(&asked, position).filter(|_| !is_empty) {
             self.note(id, || format!("waits because of {obstacle}"));
-            return self.wait_after_answer(id, key, &asked);
+            return self.wait_after_response(id, key, &asked);
         }
         self.process(id)?.fetchers.entry(leader).or_default().delays.forget(key);
         Ok(())
     }
 
     /// Backs off a replica that made no progress with the leader's response.
-    fn wait_after_answer(&mut self, id: i32, key: Key, asked: &FetchPosition) -> Run {
+    fn wait_after_response(&mut self, id: i32, key: Key, asked: &FetchPosition) -> Run {
         self.check_pace(id, key, asked)?;
         if self.bug == Some(Bug::RetriesAtOnce) { Ok(()) } else { self.leave_out(id, asked.leader, key) }
     }
@@ -223,7 +223,7 @@ impl World {
                 Err(error @ FollowError::Append(_)) if is_rotten && error.storage().is_none() => Ok((Vec::new(), None)),
                 followed => Ok((Vec::new(), Some(followed?))),
             });
-            self.unless_refused(id, key, followed)?.flatten()
+            self.unless_rejected(id, key, followed)?.flatten()
         };
         if !was_stale && is_stale(self) {
             self.check_copy_needed(id, leader, key)?;
@@ -237,7 +237,7 @@ impl World {
     fn follow(&mut self, id: i32, key: Key, asked: &FetchPosition, follow: Follow) -> Run {
         let offset = match follow {
             Follow::On => return Ok(()),
-            Follow::Wait => return self.wait_after_answer(id, key, asked),
+            Follow::Wait => return self.wait_after_response(id, key, asked),
             Follow::Repair => return self.repair(id, key, asked),
             Follow::Truncate(offset) => offset,
         };
@@ -247,7 +247,7 @@ impl World {
         let Some((name, directory)) = known else { return Ok(()) };
         let disk = self.machine(id).disk.clone();
         let truncation = begin_truncation(&mut self.process(id)?.logs, &disk, directory, &name, offset);
-        let Some(truncation) = self.unless_refused(id, key, truncation)? else {
+        let Some(truncation) = self.unless_rejected(id, key, truncation)? else {
             return self.leave_out(id, asked.leader, key);
         };
         self.will_truncate(id, asked.leader, key, offset)?;
@@ -260,12 +260,12 @@ impl World {
             }
             Ok((Vec::new(), ()))
         });
-        let cut = self.unless_refused(id, key, cut)?;
+        let cut = self.unless_rejected(id, key, cut)?;
         if cut.is_none() {
             // A log that could not be truncated is reopened.
             let unsynced = BTreeSet::from([name]);
             let errors = self.process(id)?.logs.end_truncation(&disk, truncation, &unsynced);
-            return self.all_refused(id, errors);
+            return self.all_rejected(id, errors);
         }
         self.check_nothing_aside(id, key)?;
         self.maybe_crash_soon(id, 5);
@@ -273,10 +273,10 @@ impl World {
             partition.log_mut().sync_truncation()?;
             Ok((Vec::new(), ()))
         });
-        let synced = self.unless_refused(id, key, synced)?;
+        let synced = self.unless_rejected(id, key, synced)?;
         let unsynced = if synced.is_some() { BTreeSet::new() } else { BTreeSet::from([name]) };
         let errors = self.process(id)?.logs.end_truncation(&disk, truncation, &unsynced);
-        self.all_refused(id, errors)
+        self.all_rejected(id, errors)
     }
 
     /// Replaces a follower's lost offsets with the batches that it has fetched for them (`ReplicaManager::repair`).
@@ -288,7 +288,7 @@ impl World {
             replacement.write()?;
             Ok((Vec::new(), partition.finish_replacement(asked, replacement, now)?))
         });
-        if self.unless_refused(id, key, repaired)? != Some(true) {
+        if self.unless_rejected(id, key, repaired)? != Some(true) {
             return self.leave_out(id, asked.leader, key);
         }
         self.note(id, || format!("has repaired {key:?}"));
@@ -321,7 +321,7 @@ impl World {
         full.into_iter().try_for_each(|key| self.leave_out(id, leader, key))
     }
 
-    pub fn range_told(&mut self, id: i32, leader: i32, key: Key, asked: &FetchPosition, reply: Reply) -> Run {
+    pub fn on_range_response(&mut self, id: i32, leader: i32, key: Key, asked: &FetchPosition, reply: Reply) -> Run {
         if self.bug == Some(Bug::WaitsForSilentLeader) {
             self.process(id)?.fetchers.entry(leader).or_default().call = None;
             self.due(id, 0, 2, Task::Fetch(leader));

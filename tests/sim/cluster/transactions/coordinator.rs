@@ -28,12 +28,12 @@ impl Kind for TransactionCoordinator {
         &mut process.transactions
     }
 
-    fn answered(world: &mut World, id: i32, key: Key, token: RequestToken, response: TransactionResponse) -> Run {
+    fn on_response(world: &mut World, id: i32, key: Key, token: RequestToken, response: TransactionResponse) -> Run {
         let asked = world.txn.asked.remove(&token).ok_or_else(|| format!("{id} answers {token:?} twice"))?;
         if let (Request::Coordinate(_, Operation::End { .. }, Some(attempt)), Err(error)) = (&asked.request, &response)
             && !world.is_deposed(id, key)
         {
-            world.txn.ledger.end_is_refused(*attempt, *error)?;
+            world.txn.ledger.end_is_rejected(*attempt, *error)?;
         }
         // A marker may overtake the coordinator's response to a leader.
         let spread = if !world.is_calm && world.rng.one_in(12) { 80 } else { 4 };
@@ -105,7 +105,7 @@ impl World {
             if !self.rng.one_in(3) {
                 let entries = Entries::Records(vec![TransactionRecord::new(&name.into(), past, 2)]);
                 let appended = self.append_entries(id, key, &entries);
-                self.unless_refused(id, key, appended)?;
+                self.unless_rejected(id, key, appended)?;
             }
         }
         Ok(())
@@ -143,7 +143,7 @@ impl World {
 
     pub(super) fn submit<S: Kind>(&mut self, id: i32, asked: Asked, request: S::Request) -> Run {
         if self.coordinator::<S>(id).is_none() {
-            return self.refuse(id, &asked, KafkaError::NotCoordinator);
+            return self.reject(id, &asked, KafkaError::NotCoordinator);
         }
         let token = self.group.next_token();
         self.txn.asked.insert(token, asked);
@@ -151,7 +151,7 @@ impl World {
     }
 
     /// The result of a call goes to the process's current coordinator.
-    fn tell_coordinator(&mut self, id: i32, news: TransactionRequest) -> Run {
+    fn notify_coordinator(&mut self, id: i32, news: TransactionRequest) -> Run {
         if self.coordinator::<TransactionCoordinator>(id).is_none() {
             return Ok(());
         }
@@ -171,7 +171,7 @@ impl World {
             _ if !self.is_calm && self.rng.one_in(5) => Err(KafkaError::CoordinatorNotAvailable),
             _ => Ok(self.new_producer_id()),
         };
-        self.tell_coordinator(id, TransactionRequest::NewProducerId(waiting, result))
+        self.notify_coordinator(id, TransactionRequest::NewProducerId(waiting, result))
     }
 
     /// Each marker is sent separately, so that one may be written and the next lost.
@@ -196,7 +196,7 @@ impl World {
         let errors = self.txn.marked.entry(number).or_default();
         errors[at] = Some(error.unwrap_or(KafkaError::None));
         match errors.iter().copied().collect() {
-            Some(errors) => self.tell_coordinator(id, TransactionRequest::MarkersWritten(call, errors)),
+            Some(errors) => self.notify_coordinator(id, TransactionRequest::MarkersWritten(call, errors)),
             None => Ok(()),
         }
     }

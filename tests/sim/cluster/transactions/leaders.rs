@@ -17,7 +17,7 @@ use ottla_coordinator::entries::Marker;
 use ottla_coordinator::group::{GroupCoordinator, GroupRequest, GroupResponse};
 use ottla_coordinator::runtime::{RequestToken, TransactionResult};
 use ottla_coordinator::transaction::api::{
-    Answer, EPOCH_BUMP_VERSION, Operation, TransactionResponse, partition_errors,
+    EPOCH_BUMP_VERSION, Operation, OperationOutcome, TransactionResponse, partition_errors,
 };
 use ottla_replication::partition::{Acks, PartitionAppend};
 use ottla_storage::log::{AppendBatch, AppendOrigin, ProducerStateEntry, TxnCheck};
@@ -43,8 +43,8 @@ impl World {
             Ok((Vec::new(), partition.start_verification(producer, sequence, adds, now)))
         })?;
         match (check, leader_of(&self.process(id)?.image, STATE)) {
-            (Err(failure), _) => self.refuse(id, &asked, code_of(failure)?),
-            (Ok(TxnCheck::Guarded(_)), None) => self.refuse(id, &asked, KafkaError::CoordinatorNotAvailable),
+            (Err(failure), _) => self.reject(id, &asked, code_of(failure)?),
+            (Ok(TxnCheck::Guarded(_)), None) => self.reject(id, &asked, KafkaError::CoordinatorNotAvailable),
             (Ok(check @ TxnCheck::Guarded(_)), Some((_, coordinator))) => {
                 let partitions = vec![(asked.request.topic().into(), 0)];
                 let operation = match adds {
@@ -66,13 +66,13 @@ impl World {
     pub(super) fn verified(&mut self, id: i32, asked: Asked, check: TxnCheck, response: TransactionResponse) -> Run {
         let check = if self.bug == Some(Bug::GuardIgnored) { TxnCheck::None } else { check };
         match (partition_errors(response, 1)[0], self.led(id, asked.request.topic())) {
-            (_, None) => self.refuse(id, &asked, KafkaError::NotLeaderOrFollower),
+            (_, None) => self.reject(id, &asked, KafkaError::NotLeaderOrFollower),
             (KafkaError::None, Some(key)) => self.carry_out_request(id, key, asked, check),
             (error, _) => {
                 if error == KafkaError::TransactionAbortable {
                     self.saw("write not verified");
                 }
-                self.refuse(id, &asked, error)
+                self.reject(id, &asked, error)
             }
         }
     }
@@ -121,7 +121,7 @@ impl World {
             && let Some(coordinator) = self.coordinator::<GroupCoordinator>(id)
         {
             let response = GroupResponse::OffsetFetch(coordinator.shard.state().offset_fetch(&request));
-            return self.answer_for_group(id, &asked, &response);
+            return self.respond_for_group(id, &asked, &response);
         }
         self.submit::<GroupCoordinator>(id, asked, GroupRequest::OffsetFetchStable(request))
     }
@@ -174,11 +174,11 @@ impl World {
     }
 
     /// Sends the group coordinator's response if the request was part of a transaction.
-    pub fn offsets_answered(&mut self, id: i32, token: RequestToken, response: &GroupResponse) -> Run {
-        self.txn.asked.remove(&token).map_or(Ok(()), |asked| self.answer_for_group(id, &asked, response))
+    pub fn on_offsets_response(&mut self, id: i32, token: RequestToken, response: &GroupResponse) -> Run {
+        self.txn.asked.remove(&token).map_or(Ok(()), |asked| self.respond_for_group(id, &asked, response))
     }
 
-    fn answer_for_group(&mut self, id: i32, asked: &Asked, response: &GroupResponse) -> Run {
+    fn respond_for_group(&mut self, id: i32, asked: &Asked, response: &GroupResponse) -> Run {
         let (error, offset) = match response {
             GroupResponse::CompleteTransaction(error) => (*error, None),
             GroupResponse::OffsetCommit(response) => (response.topics[0].partitions[0].1, None),
@@ -189,9 +189,9 @@ impl World {
             other => return Err(format!("{asked:?} is answered with {other:?}").into()),
         };
         let reply = match (error, offset) {
-            (KafkaError::None, None) => Reply::Transacted(Ok(Answer::Done)),
+            (KafkaError::None, None) => Reply::Transacted(Ok(OperationOutcome::Done)),
             (KafkaError::None, Some(offset)) => {
-                self.txn.ledger.is_told_offset(offset).map(|()| Reply::Offset(offset))?
+                self.txn.ledger.is_returned_offset(offset).map(|()| Reply::Offset(offset))?
             }
             (error, _) => Reply::Transacted(Err(error)),
         };

@@ -120,7 +120,7 @@ impl Attempt {
         self.decision.map(|(result, _)| result)
     }
 
-    fn is_whole(&self) -> bool {
+    fn is_complete(&self) -> bool {
         self.sent
             .iter()
             .all(|(topic, count)| self.written.get(topic).is_some_and(|it| it.iter().copied().eq(0..*count)))
@@ -246,7 +246,7 @@ impl Ledger {
             self.seen.extend((asked != Some(Abort)).then_some("transaction aborted by the coordinator"));
             return Ok(());
         }
-        ensure!(asked == Some(Commit) && attempt.is_whole(), "transaction {n} commits: {attempt:?}");
+        ensure!(asked == Some(Commit) && attempt.is_complete(), "transaction {n} commits: {attempt:?}");
         self.seen.push(if attempt.version == 0 {
             "transaction committed: version 0"
         } else {
@@ -273,13 +273,13 @@ impl Ledger {
         Ok(())
     }
 
-    pub fn is_told_committed(&self, n: usize) -> Run<&Attempt> {
+    pub fn is_reported_committed(&self, n: usize) -> Run<&Attempt> {
         let attempt = &self.attempts[n];
         ensure!(attempt.result() == Some(Commit), "the commit of transaction {n} is acknowledged: {attempt:?}");
         Ok(attempt)
     }
 
-    pub fn end_is_refused(&self, n: usize, error: KafkaError) -> Run {
+    pub fn end_is_rejected(&self, n: usize, error: KafkaError) -> Run {
         use KafkaError::{InvalidProducerIdMapping, InvalidTxnState, ProducerFenced};
         let attempt = &self.attempts[n];
         let is_the_last = self.ids.get(attempt.name).is_some_and(|recorded| {
@@ -291,7 +291,7 @@ impl Ledger {
         Ok(())
     }
 
-    pub fn is_told_offset(&self, offset: i64) -> Run {
+    pub fn is_returned_offset(&self, offset: i64) -> Run {
         ensure!(
             offset == INVALID_OFFSET || self.copied.contains(&offset),
             "offset {offset} is told without its output"

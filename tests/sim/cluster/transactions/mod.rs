@@ -22,7 +22,7 @@ use bytes::Bytes;
 use ledger::Ledger;
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::runtime::RequestToken;
-use ottla_coordinator::transaction::api::{Answer, MarkerCall, Operation, TransactionResponse};
+use ottla_coordinator::transaction::api::{MarkerCall, Operation, OperationOutcome, TransactionResponse};
 use ottla_metadata::features::{TRANSACTION_VERSION, supported_features};
 use ottla_metadata::requests::{self, FeatureUpdate, RegisterController, UpdateFeatures, UpgradeType};
 use ottla_replication::partition::Acks;
@@ -32,7 +32,7 @@ use std::collections::BTreeMap;
 /// How long faults are injected.
 const CHAOS_MS: u64 = 5_000;
 /// The timeout of every request.
-const PATIENCE_MS: u64 = 150;
+const REQUEST_TIMEOUT_MS: u64 = 150;
 
 /// The input topic of the copier, a consume-transform-produce client.
 const SOURCE: &str = "source";
@@ -167,8 +167,8 @@ pub enum Act {
 fn response_of(reply: Reply) -> TransactionResponse {
     match reply {
         Reply::Transacted(response) => response,
-        Reply::Produced(result) => result.map(|_| Answer::Done),
-        Reply::Offset(_) => Ok(Answer::Done),
+        Reply::Produced(result) => result.map(|_| OperationOutcome::Done),
+        Reply::Offset(_) => Ok(OperationOutcome::Done),
         _ => Err(KafkaError::NetworkException),
     }
 }
@@ -243,7 +243,7 @@ impl World {
     }
 
     /// Reports what has not yet recovered after the faults ended.
-    pub fn what_transactions_lack(&self) -> Option<String> {
+    pub fn what_transactions_miss(&self) -> Option<String> {
         let waiting = IDS.iter().find(|name| !self.is_finished_after_faults(name));
         waiting.map(|name| format!("{name} makes no progress")).or_else(|| self.txn.ledger.what_hangs())
     }
@@ -281,7 +281,8 @@ impl World {
     /// arrives much later.
     fn ask(&mut self, from: i32, to: i32, request: Request, asker: Asker) {
         let breaks = !self.is_calm && self.rng.one_in(if matches!(request, Request::Mark(..)) { 4 } else { 14 });
-        let token = self.wait_for(from, Purpose::Transact(Box::new(asker)), if breaks { 2 } else { PATIENCE_MS });
+        let token =
+            self.wait_for(from, Purpose::Transact(Box::new(asker)), if breaks { 2 } else { REQUEST_TIMEOUT_MS });
         if breaks && !self.rng.one_in(3) && (from == CLIENTS || !self.machine(from).disk.is_stopped()) {
             let life = self.machine(to).life;
             return self.txn.stragglers.push((from, to, life, request));
@@ -314,7 +315,7 @@ impl World {
         });
         self.release_stragglers(id, asked.request.topic());
         let Some(key) = self.led(id, asked.request.topic()) else {
-            return self.refuse(id, &asked, KafkaError::NotLeaderOrFollower);
+            return self.reject(id, &asked, KafkaError::NotLeaderOrFollower);
         };
         match asked.request {
             Request::Produce(attempt, ..) | Request::CommitOffset(attempt) => self.verify(id, key, attempt, asked),
@@ -322,15 +323,15 @@ impl World {
         }
     }
 
-    fn refuse(&mut self, id: i32, asked: &Asked, error: KafkaError) -> Run {
+    fn reject(&mut self, id: i32, asked: &Asked, error: KafkaError) -> Run {
         self.reply(id, asked.from, asked.token, Reply::Transacted(Err(error)));
         Ok(())
     }
 
-    pub fn transaction_answered(&mut self, id: i32, token: u64, asker: Asker, reply: Reply) -> Run {
+    pub fn on_transaction_response(&mut self, id: i32, token: u64, asker: Asker, reply: Reply) -> Run {
         self.note(id, || format!("#{token} comes to {:?}", response_of(reply.clone())));
         match asker {
-            Asker::Producer(n, number) => self.producer_answered(n, number, reply),
+            Asker::Producer(n, number) => self.on_producer_response(n, number, reply),
             Asker::Leader(asked, check) => self.verified(id, asked, check, response_of(reply)),
             Asker::Coordinator(number, call, at) => self.marked(id, number, call, at, response_of(reply)),
             Asker::ProducerId(waiting) => self.give_producer_id(id, waiting),

@@ -13,7 +13,7 @@ use super::ledger::{Attempt, label};
 use super::{Act, Asker, COPIER, JOURNAL, OFFSETS, QUITTER, Request, SOURCE, TABLE, response_of};
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::runtime::TransactionResult::{self, Abort, Commit};
-use ottla_coordinator::transaction::api::{Answer, EPOCH_BUMP_VERSION, Operation};
+use ottla_coordinator::transaction::api::{EPOCH_BUMP_VERSION, Operation, OperationOutcome};
 use ottla_metadata::features::TRANSACTION_VERSION;
 use ottla_record::batch::BatchBuilder;
 use ottla_storage::log::Producer;
@@ -227,25 +227,25 @@ impl World {
         self.ask(CLIENTS, leader, request, Asker::Producer(n, number));
     }
 
-    pub(super) fn producer_answered(&mut self, n: usize, number: u64, reply: Reply) -> Run {
+    pub(super) fn on_producer_response(&mut self, n: usize, number: u64, reply: Reply) -> Run {
         let instance = &mut self.txn.producers[n];
         let Some(request) = instance.under_way.get(&number).cloned() else { return Ok(()) };
         if let Reply::Offset(offset) = reply {
             instance.position = Some(offset.max(0));
         }
-        let answer = match response_of(reply) {
-            Ok(answer) => answer,
+        let response = match response_of(reply) {
+            Ok(response) => response,
             Err(error) => return self.request_failed(n, number, &request, error),
         };
         instance.under_way.remove(&number);
-        if let Answer::Producer(producer) = answer {
+        if let OperationOutcome::Producer(producer) = response {
             instance.producer = Some(producer);
             instance.sequences.clear();
             self.txn.ledger.is_given(n, producer)?;
         }
         match request {
             Request::Coordinate(name, Operation::End { result: Commit, .. }, Some(attempt)) => {
-                let copies = self.txn.ledger.is_told_committed(attempt)?.copies.as_ref();
+                let copies = self.txn.ledger.is_reported_committed(attempt)?.copies.as_ref();
                 // Sometimes the copier forgets its position and fetches it again, as after a rebalance.
                 instance.position = copies.map(|copies| copies.end).filter(|_| !self.rng.one_in(3));
                 *self.txn.commits_after_faults.entry(name).or_default() += u32::from(self.is_calm);

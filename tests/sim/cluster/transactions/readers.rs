@@ -106,7 +106,7 @@ impl World {
         let read = log.read(range.start, bytes_max, range.end, true).and_then(|plan| {
             Ok((log.aborted_transactions(range.start, log.upper_bound_of(&plan).min(range.end))?, plan))
         });
-        let read = self.unless_damaged(id, key, read)?.filter(|_| !self.damage.is_rotten(id, key));
+        let read = self.unless_corrupt(id, key, read)?.filter(|_| !self.damage.is_rotten(id, key));
         let Some((mut aborted, plan)) = read else { return Ok(None) };
         if self.bug == Some(Bug::AbortLostAtRoll) {
             aborted.retain(|txn| log.segment_base_offset(txn.last_offset) == plan.segment_base_offset);

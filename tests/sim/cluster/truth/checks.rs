@@ -271,7 +271,7 @@ impl World {
             return Some(format!("a producer has no answers: {producer:?}"));
         }
         if self.has_transactions
-            && let Some(what) = self.what_transactions_lack()
+            && let Some(what) = self.what_transactions_miss()
         {
             return Some(what);
         }
@@ -287,7 +287,7 @@ impl World {
                 }
             }
         }
-        self.what_is_damaged().or_else(|| self.what_is_undeleted())
+        self.what_is_corrupt().or_else(|| self.what_is_undeleted())
     }
 
     /// Checks that all replicas have the same batches, leader epochs and producer state.

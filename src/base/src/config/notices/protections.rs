@@ -3,7 +3,7 @@
 //!
 //! Invariant: a setting that is also given under its right name is applied, so its leftovers prevent no startup.
 
-use super::{BITNAMI_PREFIX, place, suggested_key};
+use super::{BITNAMI_PREFIX, place, suggested_setting};
 use crate::config::broker::BrokerConfig;
 use crate::config::layers::{self, Origin, Setting};
 use crate::config::listeners::Endpoint;
@@ -72,7 +72,7 @@ impl BrokerConfig {
         if let Some(key) = self.protection_of_listener(&visible(name)) {
             return Some(key);
         }
-        let key = self.intended_key(&visible(name)).filter(|_| !layers::is_known(name))?;
+        let key = self.intended_setting(&visible(name)).filter(|_| !layers::is_known(name))?;
         let is_secured = PROTOCOLS.contains(&key) && (value.contains("SSL") || value.contains("SASL"));
         (is_secured || PROTECTIONS.contains(&key)).then(|| key.to_owned())
     }
@@ -82,19 +82,22 @@ impl BrokerConfig {
         if let Some(rest) = name.strip_prefix(BITNAMI_PREFIX) {
             let is_of_security =
                 |key: &String| PROTECTIONS.contains(&&**key) || key.contains("ssl.") || key.contains("sasl.");
-            return layers::environment_key(&format!("KAFKA_{rest}")).filter(is_of_security);
+            return layers::environment_setting(&format!("KAFKA_{rest}")).filter(is_of_security);
         }
         let name = layers::dotted(name.strip_prefix("KAFKA_")?);
-        let of_node = || self.intended_key(&name).filter(|key| PROTECTIONS.contains(key)).map(str::to_owned);
+        let of_node = || self.intended_setting(&name).filter(|key| PROTECTIONS.contains(key)).map(str::to_owned);
         self.protection_of_listener(&name).or_else(of_node)
     }
 
-    /// Like [`suggested_key`], but wary of TLS, for which clients have similar variables such as `KAFKA_SSL_ENABLED`.
-    fn intended_key(&self, name: &str) -> Option<&'static str> {
+    /// Like [`suggested_setting`], but wary of TLS, for which clients have similar variables such as
+    /// `KAFKA_SSL_ENABLED`.
+    fn intended_setting(&self, name: &str) -> Option<&'static str> {
         let has_tls = self.listeners.iter().any(|endpoint| endpoint.protocol.has_tls());
         let is_abbreviated = |key: &str| key.strip_prefix(name).is_some_and(|rest| rest.starts_with('.'));
         let extended = || PROTECTIONS.into_iter().find(|key| dotted(name).starts_with(key));
-        suggested_key(name).or_else(extended).filter(|key| !key.starts_with("ssl.") || has_tls && !is_abbreviated(key))
+        suggested_setting(name)
+            .or_else(extended)
+            .filter(|key| !key.starts_with("ssl.") || has_tls && !is_abbreviated(key))
     }
 
     /// Returns the working name of the protection that `name` sets for one of this node's listeners. Any part may be
@@ -107,7 +110,7 @@ impl BrokerConfig {
         }
         let without_word = rest.split_once(SEPARATORS).filter(|(word, _)| osa_distance(word, "name") <= 1);
         let rest = without_word.map_or(rest, |(_, rest)| rest);
-        let readings = splits(rest).filter_map(|(head, tail)| Some((head, tail, self.intended_key(tail)?)));
+        let readings = splits(rest).filter_map(|(head, tail)| Some((head, tail, self.intended_setting(tail)?)));
         let protections = readings.filter(|(.., key)| PROTECTIONS.contains(key));
         let (head, _, key) = protections.min_by_key(|(_, tail, key)| osa_distance(tail, key))?;
         // These apply to the whole node only.

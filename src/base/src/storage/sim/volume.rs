@@ -108,9 +108,9 @@ impl File for SimFile {
             let file = disk.file(self.node)?;
             if let Some(capacity) = capacity {
                 let fits = file.content.len() as u64 + capacity.saturating_sub(used);
-                let room = fits.saturating_sub(offset);
-                if (data.len() as u64) > room {
-                    data.truncate(room as usize);
+                let space = fits.saturating_sub(offset);
+                if (data.len() as u64) > space {
+                    data.truncate(space as usize);
                     outcome = outcome.and(Err(io::ErrorKind::StorageFull.into()));
                 }
             }

@@ -116,7 +116,7 @@ impl Emulated {
             let renamed = self.change(|| self.volume().rename(path, &tombstone));
             self.handles.tombstones.discard(self.volume(), &tombstone);
             // A full disk may have no room for the new name.
-            if !renamed.as_ref().is_err_and(|error| Failure::of(error) == Failure::Room) {
+            if !renamed.as_ref().is_err_and(|error| Failure::of(error) == Failure::Space) {
                 return renamed;
             }
         }

@@ -149,7 +149,7 @@ fn monitoring_and_log_files_of_the_jvm_are_differences() {
 #[test]
 fn startup_errors_are_obstacles() {
     let dir = Directory::new();
-    for (overrides, told) in [
+    for (overrides, reported) in [
         (&["remote.log.storage.system.enable=true"][..], "tiered storage needs"),
         (&["authorizer.class.name=com.example.Authorizer"], "cannot load its Java class"),
         (&["create.topic.policy.class.name=com.example.Policy"], "cannot load its Java class"),
@@ -161,7 +161,7 @@ fn startup_errors_are_obstacles() {
         (&["node.id=2"], "doesn't match previous node id"),
     ] {
         let text = dir.check(BROKER, overrides);
-        assert_line(&text, "obstacle: ", told);
+        assert_line(&text, "obstacle: ", reported);
         assert!(text.ends_with(": 1 obstacle"), "{text}");
     }
     fs::create_dir(dir.root.path().join("stranger")).unwrap();
@@ -215,22 +215,22 @@ fn a_tiered_topic_is_an_obstacle_where_it_has_a_replica() {
 
 #[test]
 fn metadata_that_ottla_cannot_replay_or_support_is_an_obstacle() {
-    for (name, feature_level, told) in [
+    for (name, feature_level, reported) in [
         ("metadata.version", 999, "metadata.version 999 is not supported"),
         ("group.version", 99, "group.version has level 99"),
         ("future.version", 1, "supports it up to 0"),
     ] {
         let mut dir = Directory::new();
         dir.append(MetadataRecord::FeatureLevel(FeatureLevelRecord { name: name.into(), feature_level }), 5);
-        assert_line(&dir.check(BROKER, &[]), "obstacle: ", told);
+        assert_line(&dir.check(BROKER, &[]), "obstacle: ", reported);
     }
     let mut dir = Directory::new();
     dir.add_topic("orders", 1);
     let log = dir.file("00000000000000000010.log");
-    let whole = fs::read(&log).unwrap();
+    let intact = fs::read(&log).unwrap();
     // Corrupt the magic byte, and then a record.
     for at in [16, 70] {
-        let mut bytes = whole.clone();
+        let mut bytes = intact.clone();
         bytes[at] ^= 0x40;
         fs::write(&log, bytes).unwrap();
         assert_line(&dir.check(BROKER, &[]), "obstacle: ", "the metadata log at offset 10");

@@ -75,8 +75,8 @@ impl Pod {
         let set = properties::parse(&content).map_err(unreadable)?;
         let set: BTreeMap<String, String> = set.into_iter().map(|property| (property.key, property.value)).collect();
         let classes = |key: &str| set.get(key).map(|list| split_list(list)).unwrap_or_default();
-        for (key, is_lacking, advice) in PLUGINS {
-            if let Some(class) = classes(key).iter().find(|class| !class.is_empty() && is_lacking(class)) {
+        for (key, is_missing, advice) in PLUGINS {
+            if let Some(class) = classes(key).iter().find(|class| !class.is_empty() && is_missing(class)) {
                 return Err(failed(format!(
                     "{key} has {class}, a Java class that Ottla cannot load: in the Kafka resource, {advice}"
                 )));

@@ -30,7 +30,7 @@ use tracing::warn;
 
 /// Lets a broker start on the logs of a Kafka that was killed.
 const UNCLEAN_VARIABLE: &str = "OTTLA_ACCEPT_KILLED_KAFKA";
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
+const RESPONSE_TIME_MAX: Duration = Duration::from_secs(10);
 /// How long to retry an unreachable controller. Ottla starts so fast that a network policy may not cover its pod yet,
 /// and would block the connection.
 const PROBE_RETRY_TIME: Duration = Duration::from_secs(3);
@@ -71,12 +71,12 @@ enum TakeoverError {
 
 pub(super) fn check(node: &Starting<'_>, volumes: &Volumes<'_>) -> Result<(), StartError> {
     let writer = volumes.metadata_holder().map_or(Writer::Nobody, |dir| last_writer(node.storage, dir));
-    let refused = |why: TakeoverError| failed(format!("{why}. Nothing was changed: see docs/run/strimzi.md"));
+    let rejected = |why: TakeoverError| failed(format!("{why}. Nothing was changed: see docs/run/strimzi.md"));
     if writer != Writer::Ottla && node.config.roles.controller {
-        check_other_controllers(node).map_err(refused)?;
+        check_other_controllers(node).map_err(rejected)?;
     }
     if writer == Writer::Kafka {
-        check_kafkas_data(node, volumes).map_err(refused)?;
+        check_kafkas_data(node, volumes).map_err(rejected)?;
     }
     Ok(())
 }
@@ -144,8 +144,8 @@ fn check_other_controllers(node: &Starting<'_>) -> Result<(), TakeoverError> {
         node.data.spawn(boxed(is_kafka(Arc::clone(&node.security.controllers), host.to_owned(), port)))
     };
     let asked: Vec<_> = others.map(|voter| (voter, ask(&voter.host, voter.port))).collect();
-    for (voter, answer) in asked {
-        if node.data.block_on(answer)? {
+    for (voter, response) in asked {
+        if node.data.block_on(response)? {
             return Err(TakeoverError::KafkaController {
                 node_id: voter.node_id,
                 host: voter.host.clone(),
@@ -159,22 +159,22 @@ fn check_other_controllers(node: &Starting<'_>) -> Result<(), TakeoverError> {
 /// Returns whether the controller runs Apache Kafka. An unreachable controller counts as false, because all controllers
 /// are down when they migrate together.
 async fn is_kafka(dialer: Arc<Dialer>, host: String, port: u16) -> bool {
-    if let Some(answer) = ask_once(&dialer, &host, port).await {
-        return answer;
+    if let Some(response) = ask_once(&dialer, &host, port).await {
+        return response;
     }
     let end = Instant::now() + PROBE_RETRY_TIME;
     loop {
         time::sleep(PROBE_BACKOFF).await;
         match ask_once(&dialer, &host, port).await {
             None if Instant::now() < end => {}
-            answer => return answer == Some(true),
+            response => return response == Some(true),
         }
     }
 }
 
 async fn ask_once(dialer: &Dialer, host: &str, port: u16) -> Option<bool> {
-    let deadline = Instant::now() + ANSWER_TIME_MAX;
-    let connection = dialer.open(host, port, "takeover", ANSWER_TIME_MAX).await.ok()?;
+    let deadline = Instant::now() + RESPONSE_TIME_MAX;
+    let connection = dialer.open(host, port, "takeover", RESPONSE_TIME_MAX).await.ok()?;
     let session = Session::over(Node::new(-1, host, port.into(), None), connection, deadline).await.ok()?;
     Some(diagnosis::is_kafka(&session.api_versions))
 }

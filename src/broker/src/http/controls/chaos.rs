@@ -2,7 +2,7 @@
 
 use super::nodes::{Nodes, Step};
 use super::support::log_time;
-use crate::http::{Answer, Refusal, User};
+use crate::http::{HttpResult, Rejection, User};
 use crate::node::Node;
 use crate::node::chaos::Chaos;
 use crate::telemetry::request_log::RESOURCE_BYTES_MAX;
@@ -18,11 +18,11 @@ pub fn of(node: &Node) -> Option<&Chaos> {
     node.testing.controls.as_ref()?.chaos.as_ref()
 }
 
-pub async fn report(nodes: &mut Nodes, user: &User, period: Period) -> Answer {
-    let settings = of(&nodes.node).ok_or_else(|| Refusal::missing("the broker runs without --chaos"))?.settings;
-    let answers = nodes.all(Step::ChaosHistory).await?.into_iter();
+pub async fn report(nodes: &mut Nodes, user: &User, period: Period) -> HttpResult {
+    let settings = of(&nodes.node).ok_or_else(|| Rejection::missing("the broker runs without --chaos"))?.settings;
+    let responses = nodes.all(Step::ChaosHistory).await?.into_iter();
     let histories: Vec<(i32, History)> =
-        answers.filter_map(|(id, answer)| Some((id, serde_json::from_value(answer).ok()?))).collect();
+        responses.filter_map(|(id, response)| Some((id, serde_json::from_value(response).ok()?))).collect();
     let may_describe = |name: &Name| {
         let resource = match name {
             Name::Topic(topic) => Resource::Topic(topic),
@@ -34,13 +34,13 @@ pub async fn report(nodes: &mut Nodes, user: &User, period: Period) -> Answer {
     Ok(json!(Report::new(settings, &histories, period, &may_describe, &log_time)))
 }
 
-pub async fn history_locally(node: &Arc<Node>) -> Answer {
+pub async fn history_locally(node: &Arc<Node>) -> HttpResult {
     let Some(chaos) = of(node) else { return Ok(Value::Null) };
     let own = Arc::clone(node);
     let listing =
         tokio::task::spawn_blocking(move || own.transactions.list(|it| it.state == TransactionState::Ongoing));
     // A coordinator that is loading cannot list its transactions. The faults are still worth reporting.
-    let open = listing.await.map_err(|_| Refusal::stopping())?.unwrap_or_default();
+    let open = listing.await.map_err(|_| Rejection::stopping())?.unwrap_or_default();
     let open = open.iter().map(|(id, ..)| id).filter(|id| id.len() <= RESOURCE_BYTES_MAX).take(OPEN_TRANSACTIONS_MAX);
     let mut history = chaos.recorder.lock().history().clone();
     history.open_transactions = open.map(ToString::to_string).collect();

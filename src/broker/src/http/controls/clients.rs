@@ -2,20 +2,20 @@
 
 use super::nodes::{Nodes, Step};
 use super::support::{rejected, retry};
-use crate::http::{Answer, Fields, Refusal};
+use crate::http::{Fields, HttpResult, Rejection};
 use crate::node::Node;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_coordinator::group::{GroupRequest, GroupResponse};
 use ottla_coordinator::transaction::api::Operation;
 use serde_json::{Value, json};
 
-pub async fn rebalance(nodes: &mut Nodes, body: Value) -> Answer {
+pub async fn rebalance(nodes: &mut Nodes, body: Value) -> HttpResult {
     let group = Fields::parse(body, &["group"])?.required_name("group")?.to_owned();
     let coordinator = nodes.node.groups.leader_for(&group, &nodes.node.metadata.image_full());
     nodes.one(coordinator.unwrap_or(nodes.node.id), Step::Rebalance { group }).await.map(|_| json!({}))
 }
 
-pub async fn rebalance_locally(node: &Node, group: String) -> Answer<()> {
+pub async fn rebalance_locally(node: &Node, group: String) -> HttpResult<()> {
     let error = match node.groups.request(&group, GroupRequest::Rebalance(group.clone())).await {
         Ok(GroupResponse::Done(error)) => error,
         Err(_) if node.groups.partition_for(&group).is_none() => KafkaError::GroupIdNotFound,
@@ -26,26 +26,26 @@ pub async fn rebalance_locally(node: &Node, group: String) -> Answer<()> {
             tracing::info!("Triggered a rebalance of group {group:?}");
             return Ok(());
         }
-        KafkaError::GroupIdNotFound => Refusal::missing(format!("there is no group {group:?}")),
-        KafkaError::UnknownMemberId => Refusal::conflict(format!("the group {group:?} has no members")),
-        KafkaError::InconsistentGroupProtocol => Refusal::conflict(format!(
+        KafkaError::GroupIdNotFound => Rejection::missing(format!("there is no group {group:?}")),
+        KafkaError::UnknownMemberId => Rejection::conflict(format!("the group {group:?} has no members")),
+        KafkaError::InconsistentGroupProtocol => Rejection::conflict(format!(
             "{group:?} is a share or streams group; only classic and consumer groups are supported"
         )),
         error => rejected("the group cannot rebalance", &ApiError::bare(error)),
     })
 }
 
-pub async fn fence(nodes: &mut Nodes, body: Value) -> Answer {
+pub async fn fence(nodes: &mut Nodes, body: Value) -> HttpResult {
     let transactional_id = Fields::parse(body, &["transactional_id"])?.required_name("transactional_id")?.to_owned();
     let coordinator = nodes.node.transactions.shards.leader_for(&transactional_id, &nodes.node.metadata.image_full());
     nodes.one(coordinator.unwrap_or(nodes.node.id), Step::Fence { transactional_id }).await.map(|_| json!({}))
 }
 
 /// Works like `Admin.fenceProducers`: the coordinator responds once the markers of an open transaction are written.
-pub async fn fence_locally(node: &Node, id: &str) -> Answer<()> {
+pub async fn fence_locally(node: &Node, id: &str) -> HttpResult<()> {
     let failed = |error| match error {
         KafkaError::TransactionalIdNotFound | KafkaError::InvalidRequest => {
-            Refusal::missing(format!("there is no transactional id {id:?}"))
+            Rejection::missing(format!("there is no transactional id {id:?}"))
         }
         error => rejected("the producer cannot be fenced", &ApiError::bare(error)),
     };

@@ -5,7 +5,7 @@
 
 use super::nodes::{Nodes, Step};
 use super::support::{TIMEOUT, wait_until};
-use crate::http::{Answer, Fields, Refusal};
+use crate::http::{Fields, HttpResult, Rejection};
 use crate::node::Node;
 use crate::replica::cleaner;
 use crate::time::Instant;
@@ -25,7 +25,7 @@ pub fn read(node: &Node) -> Value {
     json!({ "now_ms": now.wall_ms, "ahead_ms": now.ahead_ms })
 }
 
-pub async fn advance(nodes: &mut Nodes, body: Value) -> Answer {
+pub async fn advance(nodes: &mut Nodes, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &["advance_ms"])?;
     nodes.check_known("moving the clock")?;
     // Each node advances from its own clock. If a restarted node caught up instead, its new records would be old.
@@ -39,7 +39,7 @@ pub async fn advance(nodes: &mut Nodes, body: Value) -> Answer {
 
 /// Advances from one timer to the next, because a timer can schedule another. For example, offsets expire a week after
 /// the last session has timed out.
-pub async fn skip_locally(node: &Arc<Node>, ms: u64) -> Answer<()> {
+pub async fn skip_locally(node: &Arc<Node>, ms: u64) -> HttpResult<()> {
     let total_ms = ms.min((AHEAD_MS_MAX - node.testing.skipped.ahead_ms()).unsigned_abs());
     let deadline = Instant::now() + TIMEOUT;
     let mut done_ms = 0;
@@ -56,7 +56,7 @@ pub async fn skip_locally(node: &Arc<Node>, ms: u64) -> Answer<()> {
     crate::share::partitions::on_time_skipped(node);
     let why =
         "the clock was advanced, but coordinators cannot write the resulting changes: too few replicas are in sync";
-    if settle(node, true, Instant::now() + TIMEOUT).await { Ok(()) } else { Err(Refusal::unavailable(why)) }
+    if settle(node, true, Instant::now() + TIMEOUT).await { Ok(()) } else { Err(Rejection::unavailable(why)) }
 }
 
 /// Fires due timers, and waits until each shard has been idle once. While clients commit, the shards may never all be
@@ -80,7 +80,7 @@ async fn settle(node: &Node, with_periodic_checks: bool, deadline: Instant) -> b
     is_settled
 }
 
-pub async fn clean_logs_locally(node: &Arc<Node>) -> Answer<()> {
+pub async fn clean_logs_locally(node: &Arc<Node>) -> HttpResult<()> {
     let replicas = Arc::clone(&node.replicas);
     let deadline = Instant::now() + CLEANING_TIME_MAX;
     let cleaning = tokio::task::spawn_blocking(move || {
@@ -94,5 +94,5 @@ pub async fn clean_logs_locally(node: &Arc<Node>) -> Answer<()> {
     let why = format!(
         "the clock was advanced, but compaction takes longer than {CLEANING_TIME_MAX:?}; it continues in the background"
     );
-    if cleaning.await.unwrap_or(false) { Ok(()) } else { Err(Refusal::unavailable(why)) }
+    if cleaning.await.unwrap_or(false) { Ok(()) } else { Err(Rejection::unavailable(why)) }
 }

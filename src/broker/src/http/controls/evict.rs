@@ -4,20 +4,20 @@ use super::groups;
 use super::nodes::{Nodes, Step};
 use super::support::{rejected, retry};
 use crate::coordinator::group_status::MemberStatus;
-use crate::http::{Answer, Fields, Refusal, User};
+use crate::http::{Fields, HttpResult, Rejection, User};
 use crate::node::Node;
 use crate::server::eviction;
 use ottla_base::errors::ApiError;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-pub async fn evict(nodes: &mut Nodes, user: &User, body: Value) -> Answer {
+pub async fn evict(nodes: &mut Nodes, user: &User, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &["group", "member"])?;
     let (group, name) = (fields.required_name("group")?, fields.name("member")?);
     // A client may have found its coordinator through another node a moment ago.
     nodes.catch_up_locally().await?;
     let Some(status) = groups::status(nodes, group).await? else {
-        return Err(Refusal::missing(groups::not_found(&nodes.node, user, group).await));
+        return Err(Rejection::missing(groups::not_found(&nodes.node, user, group).await));
     };
     let selected = status.members.iter().filter(|member| name.is_none_or(|name| has_name(member, name)));
     let member_ids = Vec::from_iter(selected.map(|member| member.id.clone()));
@@ -25,9 +25,9 @@ pub async fn evict(nodes: &mut Nodes, user: &User, body: Value) -> Answer {
         let members = groups::listed_members(&status);
         return Err(match name {
             Some(name) => {
-                Refusal::missing(format!("the group {group:?} has no member {name:?}; its members: {members}"))
+                Rejection::missing(format!("the group {group:?} has no member {name:?}; its members: {members}"))
             }
-            None => Refusal::conflict(format!("the group {group:?} has no members")),
+            None => Rejection::conflict(format!("the group {group:?} has no members")),
         });
     }
     let step = Step::Evict { group: group.to_owned(), member_ids: member_ids.clone() };
@@ -45,7 +45,7 @@ fn has_name(member: &MemberStatus, name: &str) -> bool {
 }
 
 /// Returns the ids of the evicted members, without those that have left in the meantime.
-pub async fn evict_locally(node: &Arc<Node>, group: &str, member_ids: &[String]) -> Answer {
+pub async fn evict_locally(node: &Arc<Node>, group: &str, member_ids: &[String]) -> HttpResult {
     let mut evicted = Vec::new();
     for id in member_ids {
         let failed = |error| rejected(&format!("the member {id:?} cannot be evicted"), &ApiError::bare(error));

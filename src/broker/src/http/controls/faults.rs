@@ -8,7 +8,7 @@
 use super::nodes::{Nodes, Step};
 use crate::http::fault_names::{api_names, error_names};
 use crate::http::fields::{invalid, unknown};
-use crate::http::{Answer, Fields, Refusal};
+use crate::http::{Fields, HttpResult, Rejection};
 use crate::node::controls::{Controls, Effect, Fault, Subject};
 use crate::security::authorization::OneLine;
 use crate::server::registry::APIS;
@@ -71,7 +71,7 @@ const SELECTORS: &[(&str, &[&str])] = &[
 ];
 
 /// Returns the fault, and the node that it selects.
-fn parse(id: u64, body: Value) -> Answer<(Fault, Option<i32>)> {
+fn parse(id: u64, body: Value) -> HttpResult<(Fault, Option<i32>)> {
     let allowed =
         [&["api", TOPIC, PARTITION, GROUP, TRANSACTION, "client_id", NODE][..], &EFFECTS, &["times", "for_ms"]];
     let fields = Fields::parse(body, &allowed.concat())?;
@@ -83,7 +83,7 @@ fn parse(id: u64, body: Value) -> Answer<(Fault, Option<i32>)> {
     let selectors = SELECTORS.iter().find(|(name, _)| *name == api).map(|(_, selectors)| *selectors);
     if selectors.is_none() && matches!(effect, Effect::Error(_)) {
         let with_errors: Vec<_> = SELECTORS.iter().map(|(name, _)| *name).collect();
-        return Err(Refusal::bad(format!(
+        return Err(Rejection::bad(format!(
             "the api {api:?} does not support injected errors; supported APIs: {}",
             with_errors.join(", ")
         )));
@@ -92,18 +92,18 @@ fn parse(id: u64, body: Value) -> Answer<(Fault, Option<i32>)> {
     let is_unsupported = |name: &&str| fields.get(name).is_some() && !selectors.contains(name);
     if let Some(name) = [TOPIC, PARTITION, GROUP, TRANSACTION].into_iter().find(is_unsupported) {
         let allowed = selectors.join(", ");
-        return Err(Refusal::bad(format!(
+        return Err(Rejection::bad(format!(
             "the api {api:?} cannot be selected by {name}; supported selectors: {allowed}"
         )));
     }
-    let owned = |name| Answer::Ok(fields.name(name)?.map(str::to_owned));
+    let owned = |name| HttpResult::Ok(fields.name(name)?.map(str::to_owned));
     let topic = owned(TOPIC)?;
     let partition = fields.index(PARTITION)?;
     let subject = Subject { transactional_id: owned(TRANSACTION)?, group: owned(GROUP)?, topic, partition };
     if subject.partition.is_some() && subject.topic.is_none() {
-        return Err(Refusal::bad("the field partition requires the field topic"));
+        return Err(Rejection::bad("the field partition requires the field topic"));
     } else if api == "FindCoordinator" && subject.group.is_some() && subject.transactional_id.is_some() {
-        return Err(Refusal::bad("FindCoordinator is for a group or for a transactional_id, never for both"));
+        return Err(Rejection::bad("FindCoordinator is for a group or for a transactional_id, never for both"));
     }
     let fault = Fault {
         id,
@@ -123,7 +123,7 @@ fn millis(ms: i64) -> Duration {
     Duration::from_millis(ms.unsigned_abs())
 }
 
-fn parse_effect(fields: &Fields) -> Answer<Effect> {
+fn parse_effect(fields: &Fields) -> HttpResult<Effect> {
     let error = |name: &str| {
         let known = KafkaError::ALL.iter().find(|error| error.name() == name && !error.is_none());
         known.map(|error| Effect::Error(*error)).ok_or_else(|| unknown("error", name, &error_names()))
@@ -136,7 +136,7 @@ fn parse_effect(fields: &Fields) -> Answer<Effect> {
     ];
     match Vec::from_iter(effects.into_iter().flatten())[..] {
         [effect] => Ok(effect),
-        _ => Err(Refusal::bad(format!("a fault needs exactly one of {}", EFFECTS.join(", ")))),
+        _ => Err(Rejection::bad(format!("a fault needs exactly one of {}", EFFECTS.join(", ")))),
     }
 }
 
@@ -150,11 +150,11 @@ fn describe(fault: &Fault) -> Value {
     shown
 }
 
-pub async fn add(nodes: &mut Nodes, body: Value) -> Answer {
+pub async fn add(nodes: &mut Nodes, body: Value) -> HttpResult {
     let (mut fault, node) = parse(0, body)?;
     if let Some(id) = node.filter(|id| !nodes.ids().contains(id)) {
         if nodes.node.metadata.image().broker(id).is_some() {
-            return Err(Refusal::conflict(format!("the fault is for broker {id}: ask its admin listener")));
+            return Err(Rejection::conflict(format!("the fault is for broker {id}: ask its admin listener")));
         }
         let ids: Vec<_> = nodes.ids().iter().map(i32::to_string).collect();
         return Err(invalid(NODE, &id.into(), &format!("one of {}", ids.join(", "))));
@@ -162,15 +162,15 @@ pub async fn add(nodes: &mut Nodes, body: Value) -> Answer {
     // Ids are never reused, or the handle of an old fault would remove a new one.
     let last_ids = nodes.all(Step::Faults).await?;
     if let Some(id) = node.filter(|id| nodes.unreached.contains(id)) {
-        return Err(Refusal::unavailable(format!("the fault is for node {id}, which does not respond")));
+        return Err(Rejection::unavailable(format!("the fault is for node {id}, which does not respond")));
     }
-    let last_id = last_ids.iter().filter_map(|(_, answer)| answer["last_id"].as_u64()).max();
+    let last_id = last_ids.iter().filter_map(|(_, response)| response["last_id"].as_u64()).max();
     fault.id = last_id.unwrap_or(0).saturating_add(1);
     nodes.all(Step::AddFault { id: fault.id, asked: fault.asked.clone() }).await?;
     Ok(describe(&fault))
 }
 
-pub fn add_locally(own_id: i32, controls: &Controls, id: u64, asked: Value) -> Answer<()> {
+pub fn add_locally(own_id: i32, controls: &Controls, id: u64, asked: Value) -> HttpResult<()> {
     let (mut fault, node) = parse(id, asked)?;
     if node.is_some_and(|node| node != own_id) {
         // Other nodes store the fault as exhausted, so that it can be listed and removed while its node is down.
@@ -186,7 +186,7 @@ pub fn add_locally(own_id: i32, controls: &Controls, id: u64, asked: Value) -> A
         faults
     });
     if before.len() >= FAULTS_MAX && !controls.faults.load().iter().any(|it| Arc::ptr_eq(it, &fault)) {
-        return Err(Refusal::conflict(format!("{FAULTS_MAX} faults are active, and no more are allowed")));
+        return Err(Rejection::conflict(format!("{FAULTS_MAX} faults are active, and no more are allowed")));
     }
     controls.last_fault_id.fetch_max(id, Ordering::Relaxed);
     tracing::info!("Added fault {id}: {}", OneLine(&fault.asked.to_string()));
@@ -199,9 +199,9 @@ pub fn list_locally(controls: &Controls) -> Value {
 }
 
 /// Sums the hits of all nodes. A fault is active while it is active on some node.
-fn merge(answers: Vec<(i32, Value)>) -> Vec<Value> {
+fn merge(responses: Vec<(i32, Value)>) -> Vec<Value> {
     let mut all = BTreeMap::<Option<u64>, Value>::new();
-    for fault in answers.iter().filter_map(|(_, answer)| answer["faults"].as_array()).flatten() {
+    for fault in responses.iter().filter_map(|(_, response)| response["faults"].as_array()).flatten() {
         let add = |sum: &mut Value| {
             sum["hits"] = [&sum["hits"], &fault["hits"]].into_iter().filter_map(Value::as_u64).sum::<u64>().into();
             sum["active"] = (sum["active"] == true || fault["active"] == true).into();
@@ -211,13 +211,13 @@ fn merge(answers: Vec<(i32, Value)>) -> Vec<Value> {
     all.into_values().collect()
 }
 
-pub async fn list(nodes: &mut Nodes) -> Answer {
+pub async fn list(nodes: &mut Nodes) -> HttpResult {
     Ok(json!({ "faults": merge(nodes.all(Step::Faults).await?) }))
 }
 
 /// Returns the removed faults with their final hit counts.
-pub async fn remove(nodes: &mut Nodes, named: Option<&str>) -> Answer {
-    let missing = || Refusal::missing(format!("there is no fault {:?}", named.unwrap_or_default()));
+pub async fn remove(nodes: &mut Nodes, named: Option<&str>) -> HttpResult {
+    let missing = || Rejection::missing(format!("there is no fault {:?}", named.unwrap_or_default()));
     let id = named.map(|id| id.parse().map_err(|_| missing())).transpose()?;
     let mut removed = merge(nodes.all(Step::RemoveFaults { id }).await?);
     removed.iter_mut().for_each(|fault| fault["active"] = false.into());

@@ -3,7 +3,7 @@
 use super::nodes::{Nodes, Step};
 use super::support::rejected;
 use crate::coordinator::group_status::GroupStatus;
-use crate::http::{Answer, Refusal, User};
+use crate::http::{HttpResult, Rejection, User};
 use crate::node::Node;
 use crate::server::admin_client::{alive_brokers, offsets};
 use ottla_base::errors::ApiError;
@@ -21,13 +21,14 @@ pub fn coordinator(node: &Node, group: &str) -> i32 {
 }
 
 /// Returns `None` if the group does not exist.
-pub async fn status(nodes: &Nodes, group: &str) -> Answer<Option<GroupStatus>> {
+pub async fn status(nodes: &Nodes, group: &str) -> HttpResult<Option<GroupStatus>> {
     let id = coordinator(&nodes.node, group);
     let status = nodes.one(id, Step::GroupStatus { group: group.to_owned() }).await?;
-    serde_json::from_value(status).map_err(|why| Refusal::unavailable(format!("invalid response of node {id}: {why}")))
+    serde_json::from_value(status)
+        .map_err(|why| Rejection::unavailable(format!("invalid response of node {id}: {why}")))
 }
 
-pub async fn status_locally(node: &Node, group: &str) -> Answer {
+pub async fn status_locally(node: &Node, group: &str) -> HttpResult {
     if node.groups.partition_for(group).is_none() {
         return Ok(Value::Null);
     }

@@ -35,7 +35,7 @@ use self::nodes::{LocalNode, Nodes, Step};
 use self::snapshots::LocalSnapshots;
 use super::fields::unknown;
 use super::ui::Allowances;
-use super::{Answer, Fields, Refusal, User};
+use super::{Fields, HttpResult, Rejection, User};
 use crate::node::Node;
 use crate::server::eviction;
 use crate::time;
@@ -114,14 +114,14 @@ impl TestControls {
     }
 
     /// Authorizes the user, and returns the permit to hold during [`TestControls::handle`].
-    pub fn admit(&self, user: &User) -> Answer<OwnedSemaphorePermit> {
+    pub fn admit(&self, user: &User) -> HttpResult<OwnedSemaphorePermit> {
         user.authorize(Operation::Alter, Resource::Cluster)?;
         let permit = Arc::clone(&self.calls).try_acquire_owned();
-        permit.map_err(|_| Refusal::unavailable(format!("{CALLS_MAX} controls are already in progress")))
+        permit.map_err(|_| Rejection::unavailable(format!("{CALLS_MAX} controls are already in progress")))
     }
 
     /// Returns the body of the response.
-    pub async fn handle(self: Arc<Self>, user: &User, method: &Method, path: &str, body: Value) -> Answer<Bytes> {
+    pub async fn handle(self: Arc<Self>, user: &User, method: &Method, path: &str, body: Value) -> HttpResult<Bytes> {
         let route = path.trim_start_matches("/control").trim_matches('/');
         if method == Method::POST && route == "records" {
             return Box::pin(records::read(&self.node, user, &self.waits, &self.allowances, body)).await;
@@ -129,7 +129,7 @@ impl TestControls {
         Ok(format!("{}\n", self.run_control(user, method, route, body).await?).into())
     }
 
-    async fn run_control(self: Arc<Self>, user: &User, method: &Method, route: &str, body: Value) -> Answer {
+    async fn run_control(self: Arc<Self>, user: &User, method: &Method, route: &str, body: Value) -> HttpResult {
         let (name, item) = route.split_once('/').map_or((route, None), |(name, item)| (name, Some(item)));
         if method == Method::POST && route == nodes::STEP_ROUTE {
             return self.run(Step::decode(&self.node, body)?).await;
@@ -139,7 +139,7 @@ impl TestControls {
         let nodes = &mut Nodes::new(&self.node, Arc::<Self>::clone(&self), &self.peers, user);
         // Reject all fields, because an ignored selector would let a DELETE remove more than was intended.
         let body = if method == Method::POST { body } else { Fields::parse(body, &[])?.to_json() };
-        let mut answer = match (method.as_str(), name, item) {
+        let mut response = match (method.as_str(), name, item) {
             ("POST", "faults", None) => faults::add(nodes, body).await,
             ("GET", "faults", None) => faults::list(nodes).await,
             ("DELETE", "faults", id) => faults::remove(nodes, id).await,
@@ -162,20 +162,23 @@ impl TestControls {
             ("GET", "snapshots", None) => snapshots::list(nodes).await,
             ("DELETE", "snapshots", Some(name)) => snapshots::remove(nodes, name).await,
             _ => Err(match ROUTES.iter().find(|(known, _)| *known == name) {
-                Some((_, methods)) => Refusal::method(methods),
+                Some((_, methods)) => Rejection::method(methods),
                 None => unknown("control", name, &ROUTES.map(|(name, _)| name)),
             }),
         }?;
         if !nodes.unreached.is_empty() {
-            answer["unreached"] = json!(nodes.unreached);
+            response["unreached"] = json!(nodes.unreached);
         }
-        Ok(answer)
+        Ok(response)
     }
 
-    async fn run_step(&self, step: Step) -> Answer {
+    async fn run_step(&self, step: Step) -> HttpResult {
         let node = &self.node;
-        let state =
-            node.testing.controls.as_ref().ok_or_else(|| Refusal::missing("the test controls need --test-controls"))?;
+        let state = node
+            .testing
+            .controls
+            .as_ref()
+            .ok_or_else(|| Rejection::missing("the test controls need --test-controls"))?;
         match step {
             Step::Faults => return Ok(faults::list_locally(state)),
             Step::Successes => return Ok(serde_json::json!(node.listed_successes())),
@@ -210,7 +213,7 @@ impl TestControls {
             Step::Hold => state.hold(HOLD_TIME_MAX),
             Step::Release => state.release(),
             Step::CatchUp { offset } => {
-                let late = |_| Refusal::unavailable(format!("node {} has not received the new metadata", node.id));
+                let late = |_| Rejection::unavailable(format!("node {} has not received the new metadata", node.id));
                 time::timeout(support::TIMEOUT, node.metadata.wait_applied(offset)).await.map_err(late)?;
                 state.end_races();
             }
@@ -236,7 +239,7 @@ impl TestControls {
 }
 
 impl LocalNode for TestControls {
-    fn run(&self, step: Step) -> Pin<Box<dyn Future<Output = Answer> + Send + '_>> {
+    fn run(&self, step: Step) -> Pin<Box<dyn Future<Output = HttpResult> + Send + '_>> {
         Box::pin(self.run_step(step))
     }
 }

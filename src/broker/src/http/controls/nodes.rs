@@ -3,7 +3,7 @@
 //! A node that has just been paused delays a control by about ten seconds, and keeps its faults and its clock.
 
 use super::support::{TIMEOUT, rejected};
-use crate::http::{Answer, Refusal, User};
+use crate::http::{HttpResult, Rejection, User};
 use crate::node::Node;
 use crate::time;
 use bytes::Bytes;
@@ -61,7 +61,7 @@ pub enum Step {
     Snapshot(SnapshotStep),
 }
 
-/// `Answered`, `Pause`, `ShowErrors`, `TakeFetched` and `Resume` are methods of
+/// `Responded`, `Pause`, `ShowErrors`, `TakeFetched` and `Resume` are methods of
 /// [`crate::node::consumers::Consumers`]. An offset comes with its topic and partition.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum ResetStep {
@@ -114,17 +114,17 @@ pub struct Generation {
 
 impl Step {
     /// Decodes a step from another node. Its timestamp can be compared, because both nodes run on one machine.
-    pub fn decode(node: &Node, body: Value) -> Answer<Step> {
+    pub fn decode(node: &Node, body: Value) -> HttpResult<Step> {
         let (sent_ms, step): (i64, Step) =
-            serde_json::from_value(body).map_err(|why| Refusal::bad(format!("invalid step: {why}")))?;
+            serde_json::from_value(body).map_err(|why| Rejection::bad(format!("invalid step: {why}")))?;
         let is_fresh = node.clock.now().wall_ms.saturating_sub(sent_ms) <= STEP_AGE_MS_MAX;
-        if is_fresh { Ok(step) } else { Err(Refusal::new(StatusCode::REQUEST_TIMEOUT, "the step is too old")) }
+        if is_fresh { Ok(step) } else { Err(Rejection::new(StatusCode::REQUEST_TIMEOUT, "the step is too old")) }
     }
 }
 
 /// Runs a step on this node.
 pub trait LocalNode: Send + Sync {
-    fn run(&self, step: Step) -> Pin<Box<dyn Future<Output = Answer> + Send + '_>>;
+    fn run(&self, step: Step) -> Pin<Box<dyn Future<Output = HttpResult> + Send + '_>>;
 }
 
 /// The nodes that take part in one control.
@@ -160,60 +160,61 @@ impl Nodes {
     }
 
     /// Rejects the operation `what` if the cluster has brokers whose admin listeners are unknown.
-    pub fn check_known(&self, what: &str) -> Answer<()> {
+    pub fn check_known(&self, what: &str) -> HttpResult<()> {
         let other = self.node.metadata.image().alive_brokers().map(|broker| broker.id).find(|id| !self.is_known(*id));
         let Some(id) = other else { return Ok(()) };
         let why = format!("{what} needs a single broker, or a cluster of `ottla cluster`; there is also broker {id}");
-        Err(Refusal::conflict(why))
+        Err(Rejection::conflict(why))
     }
 
     /// Rejects the operation `what` if a node has failed to respond.
-    pub fn check_reached(&self, what: &str) -> Answer<()> {
-        let refusal = |id| Refusal::unavailable(format!("{what} needs every node, and node {id} does not respond"));
-        self.unreached.first().map_or(Ok(()), |id| Err(refusal(id)))
+    pub fn check_reached(&self, what: &str) -> HttpResult<()> {
+        let rejection = |id| Rejection::unavailable(format!("{what} needs every node, and node {id} does not respond"));
+        self.unreached.first().map_or(Ok(()), |id| Err(rejection(id)))
     }
 
     /// Runs the step on all nodes concurrently. When all are done, returns their responses by node id, or the first
     /// error.
-    pub async fn all(&mut self, step: Step) -> Answer<Vec<(i32, Value)>> {
+    pub async fn all(&mut self, step: Step) -> HttpResult<Vec<(i32, Value)>> {
         let ids = self.peers.keys().copied().chain([self.node.id]);
         let mut tasks = JoinSet::new();
         for id in ids.filter(|id| !self.unreached.contains(id)) {
-            let answer = run_at(self.clone(), id, step.clone());
-            tasks.spawn(boxed(async move { (id, answer.await) }));
+            let response = run_at(self.clone(), id, step.clone());
+            tasks.spawn(boxed(async move { (id, response.await) }));
         }
-        let mut answers = BTreeMap::new();
+        let mut responses = BTreeMap::new();
         while let Some(joined) = tasks.join_next().await {
-            match joined.map_err(|_| Refusal::stopping())? {
-                (id, Some(answer)) => _ = answers.insert(id, answer),
+            match joined.map_err(|_| Rejection::stopping())? {
+                (id, Some(response)) => _ = responses.insert(id, response),
                 (id, None) => _ = self.unreached.insert(id),
             }
         }
-        answers.into_iter().map(|(id, answer)| Ok((id, answer?))).collect()
+        responses.into_iter().map(|(id, response)| Ok((id, response?))).collect()
     }
 
     /// Runs the step on the coordinator `id`.
-    pub async fn one(&self, id: i32, step: Step) -> Answer {
+    pub async fn one(&self, id: i32, step: Step) -> HttpResult {
         if !self.is_known(id) {
-            return Err(Refusal::conflict(format!("the coordinator is broker {id}: ask its admin listener")));
+            return Err(Rejection::conflict(format!("the coordinator is broker {id}: ask its admin listener")));
         }
-        let answer = run_at(self.clone(), id, step).await;
-        answer.unwrap_or_else(|| Err(Refusal::unavailable(format!("the coordinator, broker {id}, does not respond"))))
+        let response = run_at(self.clone(), id, step).await;
+        response
+            .unwrap_or_else(|| Err(Rejection::unavailable(format!("the coordinator, broker {id}, does not respond"))))
     }
 
     /// Waits until every node has applied the controller's latest metadata, so that clients of any node see it.
-    pub async fn catch_up(&mut self) -> Answer<()> {
+    pub async fn catch_up(&mut self) -> HttpResult<()> {
         let step = self.catch_up_step().await?;
         self.all(step).await.map(drop)
     }
 
     /// Waits until this node has applied the controller's latest metadata. Another node that is frozen delays nothing.
-    pub async fn catch_up_locally(&self) -> Answer<()> {
+    pub async fn catch_up_locally(&self) -> HttpResult<()> {
         let step = self.catch_up_step().await?;
         self.local.run(step).await.map(drop)
     }
 
-    async fn catch_up_step(&self) -> Answer<Step> {
+    async fn catch_up_step(&self) -> HttpResult<Step> {
         let offset = self.node.controller.last_decided(TIMEOUT).await;
         let offset = offset.map_err(|error| rejected("the controller does not respond", &error))?;
         Ok(Step::CatchUp { offset })
@@ -221,7 +222,7 @@ impl Nodes {
 }
 
 /// Runs the step on node `id`. Returns `None` if that node is down or paused.
-async fn run_at(nodes: Nodes, id: i32, step: Step) -> Option<Answer> {
+async fn run_at(nodes: Nodes, id: i32, step: Step) -> Option<HttpResult> {
     let Some(address) = nodes.peers.get(&id) else { return Some(nodes.local.run(step).await) };
     let metadata = &nodes.node.metadata;
     let is_fenced = || metadata.image().broker(id).is_none_or(|broker| broker.fenced);
@@ -243,15 +244,15 @@ async fn run_at(nodes: Nodes, id: i32, step: Step) -> Option<Answer> {
             }
         }
     };
-    let (status, answer) = tokio::select! {
+    let (status, response) = tokio::select! {
         posted = time::timeout(STEP_TIME_MAX, posting) => posted.ok()??,
         () = stays_fenced => return None,
     };
-    match (status, answer["error"].as_str()) {
-        (StatusCode::OK, _) => Some(Ok(answer)),
+    match (status, response["error"].as_str()) {
+        (StatusCode::OK, _) => Some(Ok(response)),
         // The node is starting.
         (StatusCode::SERVICE_UNAVAILABLE, _) if is_fenced() => None,
-        (status, text) => Some(Err(Refusal::new(status, format!("node {id}: {}", text.unwrap_or_default())))),
+        (status, text) => Some(Err(Rejection::new(status, format!("node {id}: {}", text.unwrap_or_default())))),
     }
 }
 

@@ -3,7 +3,7 @@
 use super::support::{rejected, retry};
 use crate::http::fields::invalid;
 use crate::http::new_record::{self, NewRecord};
-use crate::http::{Answer, Fields, Refusal, User};
+use crate::http::{Fields, HttpResult, Rejection, User};
 use crate::node::Node;
 use crate::server::admin_client::ask;
 use ottla_base::errors::{ApiError, KafkaError};
@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// this number exactly.
 const PRODUCER_ID_MIN: u64 = 1 << 52;
 
-pub async fn produce(node: &Arc<Node>, user: &User, body: Value) -> Answer {
+pub async fn produce(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &[&new_record::FIELDS[..], &["create", "retry"]].concat())?;
     let name = fields.required_name("topic")?;
     user.authorize(Operation::Write, Resource::Topic(name))?;
@@ -39,7 +39,7 @@ pub async fn produce(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     Ok(json!({ "partition": partition, "offset": offset }))
 }
 
-async fn create_if_missing(node: &Node, user: &User, name: &str) -> Answer<()> {
+async fn create_if_missing(node: &Node, user: &User, name: &str) -> HttpResult<()> {
     let exists = || node.metadata.image().topic(name).is_some();
     if !exists() {
         node.wait_for_existing_topics().await;
@@ -47,7 +47,7 @@ async fn create_if_missing(node: &Node, user: &User, name: &str) -> Answer<()> {
     if exists() {
         return Ok(());
     } else if !node.auto_creates_topics() {
-        return Err(Refusal::missing(format!("there is no topic {name:?}, and auto.create.topics.enable is false")));
+        return Err(Rejection::missing(format!("there is no topic {name:?}, and auto.create.topics.enable is false")));
     } else if !user.may(Operation::Create, Resource::Cluster) {
         user.authorize(Operation::Create, Resource::Topic(name))?;
     }
@@ -59,7 +59,7 @@ async fn create_if_missing(node: &Node, user: &User, name: &str) -> Answer<()> {
         }
         _ => {
             let advice = "Check num.partitions and default.replication.factor, and see the broker's log";
-            return Err(Refusal::unavailable(format!("the topic {name:?} cannot be created. {advice}")));
+            return Err(Rejection::unavailable(format!("the topic {name:?} cannot be created. {advice}")));
         }
     }
     if !exists() {

@@ -5,7 +5,7 @@
 
 use super::nodes::Nodes;
 use super::requests;
-use crate::http::{Answer, Refusal, User};
+use crate::http::{HttpResult, Rejection, User};
 use crate::node::Node;
 use crate::telemetry::lines::LINES;
 use crate::telemetry::report::{Section, last_warnings};
@@ -19,14 +19,14 @@ pub async fn render(
     user: &User,
     mark: Option<&str>,
     dir: Option<PathBuf>,
-) -> Answer {
+) -> HttpResult {
     let parts = requests::list(own, nodes, user, mark).await?;
     let reading = tokio::task::spawn_blocking(move || {
         // The last warnings of this node may still be in the log's queue.
         LINES.finish();
         dir.as_deref().map(last_warnings).unwrap_or_default()
     });
-    let warnings = reading.await.map_err(|_| Refusal::stopping())?;
+    let warnings = reading.await.map_err(|_| Rejection::stopping())?;
     let entries = |name: &str| parts[name].as_array().into_iter().flatten().map(text_of);
     let diagnoses = Section::Diagnoses.render(entries("diagnoses"));
     let activity = Section::Activity.render(text_of(&parts["activity"]).lines());

@@ -12,7 +12,7 @@
 use super::chaos;
 use super::nodes::{Nodes, Step};
 use super::support::log_time;
-use crate::http::{Answer, Refusal, User, activity, diagnoses};
+use crate::http::{HttpResult, Rejection, User, activity, diagnoses};
 use crate::node::Node;
 use crate::node::controls::Controls;
 use crate::telemetry::failed_requests::{Digest, Failure, REGISTRY_API, Repeated, is_overcome};
@@ -25,8 +25,8 @@ use std::sync::Arc;
 /// Marks that are set within one millisecond run slightly ahead of the clock.
 const AHEAD_MS_MAX: i64 = 1000;
 
-pub async fn list(own: &Arc<Node>, nodes: &mut Nodes, user: &User, mark: Option<&str>) -> Answer {
-    let invalid = |_| Refusal::bad("the path must end with a mark from POST /control/mark");
+pub async fn list(own: &Arc<Node>, nodes: &mut Nodes, user: &User, mark: Option<&str>) -> HttpResult {
+    let invalid = |_| Rejection::bad("the path must end with a mark from POST /control/mark");
     let mark = mark.map(str::parse::<i64>).transpose().map_err(invalid)?;
     // Run these concurrently, because each may have to wait for an unresponsive node.
     let (of_nodes, diagnosed, activity) =
@@ -45,29 +45,31 @@ pub async fn list(own: &Arc<Node>, nodes: &mut Nodes, user: &User, mark: Option<
         }
     }
     let failed = Vec::from_iter(Digest::merged(all).all().iter().map(describe));
-    let mut answer = json!({ "failed": failed, "diagnoses": diagnosed?["diagnoses"], "activity": activity? });
+    let mut response = json!({ "failed": failed, "diagnoses": diagnosed?["diagnoses"], "activity": activity? });
     if chaos::of(own).is_some() {
-        answer["chaos"] = chaos::report(nodes, user, Period::SinceReset).await?;
+        response["chaos"] = chaos::report(nodes, user, Period::SinceReset).await?;
     }
     if let Some(mark) = mark {
-        prepend_line(&mut answer["activity"], "Since this test began:");
-        if let Some(report) = answer.get_mut("chaos")
+        prepend_line(&mut response["activity"], "Since this test began:");
+        if let Some(report) = response.get_mut("chaos")
             && let Some(line) = faults_since(report, mark, own.clock.now().wall_ms)
         {
             prepend_line(report, &line);
         }
     }
-    Ok(answer)
+    Ok(response)
 }
 
 /// Returns the failures of each node, without those that a client has overcome on another node.
-async fn failures(own: &Node, nodes: &mut Nodes) -> Answer<Vec<(i32, Vec<Repeated<Failure, i64>>)>> {
-    let answers = nodes.all(Step::FailedRequests).await?;
-    let mut all: Vec<(i32, Vec<Repeated<Failure, i64>>)> =
-        answers.into_iter().map(|(node, answer)| (node, serde_json::from_value(answer).unwrap_or_default())).collect();
+async fn failures(own: &Node, nodes: &mut Nodes) -> HttpResult<Vec<(i32, Vec<Repeated<Failure, i64>>)>> {
+    let responses = nodes.all(Step::FailedRequests).await?;
+    let mut all: Vec<(i32, Vec<Repeated<Failure, i64>>)> = responses
+        .into_iter()
+        .map(|(node, response)| (node, serde_json::from_value(response).unwrap_or_default()))
+        .collect();
     if all.len() > 1 && own.config.strictness().is_strict() {
-        for (_, answer) in nodes.all(Step::Successes).await? {
-            let successes = serde_json::from_value(answer).unwrap_or_default();
+        for (_, response) in nodes.all(Step::Successes).await? {
+            let successes = serde_json::from_value(response).unwrap_or_default();
             for (_, failures) in &mut all {
                 failures.retain(|it| {
                     !is_overcome(&Failure { cause: None, ..it.what.clone() }.to_string(), &it.last, &successes)

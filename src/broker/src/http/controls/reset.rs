@@ -34,7 +34,7 @@ use super::settings;
 use super::snapshots::{self, LocalSnapshots, Snapshot};
 use super::start::Start;
 use super::support::{TIMEOUT, wait_until};
-use crate::http::{Answer, Fields, Refusal, User};
+use crate::http::{Fields, HttpResult, Rejection, User};
 use crate::node::Node;
 use crate::node::controls::Controls;
 use crate::time::Instant;
@@ -46,7 +46,7 @@ use std::time::Duration;
 /// Fetches resume after this time, in case the node that runs the reset has died.
 const PAUSE_TIME_MAX: Duration = Duration::from_secs(60);
 
-pub async fn reset(nodes: &mut Nodes, user: &User, local: &Mutex<LocalSnapshots>, body: Value) -> Answer {
+pub async fn reset(nodes: &mut Nodes, user: &User, local: &Mutex<LocalSnapshots>, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &["snapshot", "keep_topics"])?;
     let keeps_topics = fields.flag("keep_topics")?;
     nodes.check_known("a reset")?;
@@ -77,7 +77,11 @@ pub async fn reset(nodes: &mut Nodes, user: &User, local: &Mutex<LocalSnapshots>
 }
 
 /// Holds client requests, and performs the steps whose intermediate states clients must not see.
-async fn replace_topics(nodes: &mut Nodes, snapshot: Option<&Snapshot>, keeps_topics: bool) -> Answer<RunningGroups> {
+async fn replace_topics(
+    nodes: &mut Nodes,
+    snapshot: Option<&Snapshot>,
+    keeps_topics: bool,
+) -> HttpResult<RunningGroups> {
     nodes.all(Step::Hold).await?;
     // A node that has just died still leads partitions and coordinates groups, until the controller fences it.
     let is_fenced = |id: &i32| nodes.node.metadata.image().broker(*id).is_none_or(|broker| broker.fenced);
@@ -93,19 +97,21 @@ async fn replace_topics(nodes: &mut Nodes, snapshot: Option<&Snapshot>, keeps_to
     match snapshot {
         Some(snapshot) => snapshots::restore(nodes, snapshot).await?,
         None => {
-            crate::seed::after_reset(&nodes.node).await.map_err(|failure| Refusal::unavailable(failure.to_string()))?;
+            crate::seed::after_reset(&nodes.node)
+                .await
+                .map_err(|failure| Rejection::unavailable(failure.to_string()))?;
             nodes.catch_up().await?;
         }
     }
     let carried = Box::pin(crate::seed::carry_notes(&nodes.node, &before, snapshot.map(|it| &*it.image))).await;
-    carried.map_err(|failure| Refusal::unavailable(failure.to_string()))?;
+    carried.map_err(|failure| Rejection::unavailable(failure.to_string()))?;
     groups.commit_starts(nodes).await?;
     Ok(groups)
 }
 
-pub async fn run_locally(node: &Arc<Node>, state: &Controls, step: ResetStep) -> Answer {
+pub async fn run_locally(node: &Arc<Node>, state: &Controls, step: ResetStep) -> HttpResult {
     match step {
-        ResetStep::Answered => return Ok(json!(state.consumers.answered())),
+        ResetStep::Answered => return Ok(json!(state.consumers.responded_to())),
         ResetStep::Pause => state.consumers.pause(PAUSE_TIME_MAX),
         ResetStep::NoteCoordinators => deletion::note_coordinators_locally(node).await?,
         ResetStep::TakeHasLeftLogs => return Ok(json!(node.replicas.take_has_left_logs())),

@@ -6,7 +6,7 @@
 //! Invariant: an offset that could not be taken is marked as unknown, and never stands for the beginning. The text then
 //! contains [`UNKNOWN`], which tells the caller to have it completed later.
 
-use crate::http::{Answer, Fields, Refusal, User};
+use crate::http::{Fields, HttpResult, Rejection, User};
 use crate::node::Node;
 use crate::server::admin_client::offsets::{self, OffsetSpec, Partition};
 use crate::time::{self, Instant};
@@ -37,7 +37,7 @@ pub struct Start {
     is_unknown: bool,
 }
 
-pub async fn take(node: &Arc<Node>, user: &User, body: Value) -> Answer {
+pub async fn take(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     let earlier = Start::in_field(&Fields::parse(body, &["complete"])?, "complete")?;
     node.wait_for_existing_topics().await;
     let start = match earlier {
@@ -48,8 +48,8 @@ pub async fn take(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     Ok(json!({ "start": start.to_text() }))
 }
 
-pub fn unknown() -> Refusal {
-    Refusal::conflict(
+pub fn unknown() -> Rejection {
+    Rejection::conflict(
         "the test's start is unknown, because a node was down or paused or a login was missing when the test began. \
          Restart or resume the node, or log in, before the test writes records, or read from the beginning",
     )
@@ -149,7 +149,7 @@ impl Start {
         Vec::from_iter(topics.chain(self.omitted.iter().map(|it| format!("{UNKNOWN}{it}")))).join(";")
     }
 
-    pub fn in_field(fields: &Fields, name: &str) -> Answer<Option<Start>> {
+    pub fn in_field(fields: &Fields, name: &str) -> HttpResult<Option<Start>> {
         fields.read(name, Start::parse, "the start that /control/start or /control/reset returned")
     }
 

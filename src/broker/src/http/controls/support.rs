@@ -1,6 +1,6 @@
 //! The controls' helpers: time limits, waiting and retrying, and requests to the controller.
 
-use crate::http::{Answer, Refusal};
+use crate::http::{HttpResult, Rejection};
 use crate::node::Node;
 use crate::time::{self, Instant};
 use chrono::DateTime;
@@ -14,15 +14,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Sends a request to the controller, and waits until this node has applied the result. `what` prefixes an error
 /// message.
-pub async fn ask_controller(node: &Node, what: &str, request: Request) -> Answer<Response> {
+pub async fn ask_controller(node: &Node, what: &str, request: Request) -> HttpResult<Response> {
     let response = node.controller.request_and_apply(request, TIMEOUT.as_millis() as i32).await;
     response.map_err(|error| controller_failed(node, what, &error))
 }
 
 /// Maps the controller's error, and explains a timeout.
-pub fn controller_failed(node: &Node, what: &str, error: &ApiError) -> Refusal {
+pub fn controller_failed(node: &Node, what: &str, error: &ApiError) -> Rejection {
     match (error.error, node.controller.why_out_of_reach()) {
-        (KafkaError::RequestTimedOut, Some(why)) => Refusal::unavailable(format!("{what}: {why}")),
+        (KafkaError::RequestTimedOut, Some(why)) => Rejection::unavailable(format!("{what}: {why}")),
         _ => rejected(what, error),
     }
 }
@@ -33,13 +33,13 @@ pub fn log_time(ms: i64) -> String {
 }
 
 /// Maps a Kafka error to status 503 if it is retriable, and to 409 otherwise.
-pub fn rejected(what: &str, ApiError { error, message }: &ApiError) -> Refusal {
+pub fn rejected(what: &str, ApiError { error, message }: &ApiError) -> Rejection {
     let text = format!("{what}: {}{}", error.name(), message.as_ref().map(|it| format!(" ({it})")).unwrap_or_default());
-    if error.is_retriable() { Refusal::unavailable(text) } else { Refusal::conflict(text) }
+    if error.is_retriable() { Rejection::unavailable(text) } else { Rejection::conflict(text) }
 }
 
-pub fn no_partition(topic: &str, index: i32, count: usize) -> Refusal {
-    Refusal::missing(format!("{topic} has no partition {index}; it has 0 to {}", count - 1))
+pub fn no_partition(topic: &str, index: i32, count: usize) -> Rejection {
+    Rejection::missing(format!("{topic} has no partition {index}; it has 0 to {}", count - 1))
 }
 
 /// Polls `condition` until it holds. Returns false if `deadline` comes first.

@@ -8,7 +8,7 @@ use super::backlog::{self, Backlog};
 use super::groups;
 use super::nodes::Nodes;
 use crate::coordinator::group_status::GroupStatus;
-use crate::http::{Answer, Fields, Refusal, User};
+use crate::http::{Fields, HttpResult, Rejection, User};
 use crate::node::Node;
 use crate::server::admin_client::offsets::{self, Group, OffsetSpec, Partition};
 use crate::time::{self, Instant};
@@ -56,31 +56,31 @@ enum Unmet {
     /// What is still missing.
     NotYet(String),
     /// An error that waiting does not fix.
-    Failed(Refusal),
+    Failed(Rejection),
 }
 
-pub async fn wait(nodes: &Nodes, user: &User, waits: &Semaphore, body: Value) -> Answer {
+pub async fn wait(nodes: &Nodes, user: &User, waits: &Semaphore, body: Value) -> HttpResult {
     let goal = Goal::parse(body)?;
     let _permit = admit(waits)?;
     tokio::select! {
-        answer = time::timeout(goal.timeout + GRACE_TIME, goal.poll(nodes, user)) => {
-            answer.unwrap_or_else(|_| Err(goal.timed_out("its coordinator or a partition leader does not respond")))
+        response = time::timeout(goal.timeout + GRACE_TIME, goal.poll(nodes, user)) => {
+            response.unwrap_or_else(|_| Err(goal.timed_out("its coordinator or a partition leader does not respond")))
         }
-        () = nodes.node.lifecycle.reaches(Phase::PendingControlledShutdown) => Err(Refusal::stopping()),
+        () = nodes.node.lifecycle.reaches(Phase::PendingControlledShutdown) => Err(Rejection::stopping()),
     }
 }
 
-pub fn admit(waits: &Semaphore) -> Answer<SemaphorePermit<'_>> {
-    waits.try_acquire().map_err(|_| Refusal::unavailable(format!("{WAITS_MAX} waits are already in progress")))
+pub fn admit(waits: &Semaphore) -> HttpResult<SemaphorePermit<'_>> {
+    waits.try_acquire().map_err(|_| Rejection::unavailable(format!("{WAITS_MAX} waits are already in progress")))
 }
 
-pub fn timeout(fields: &Fields) -> Answer<Duration> {
+pub fn timeout(fields: &Fields) -> HttpResult<Duration> {
     let timeout_ms = fields.number("timeout_ms", 0..=TIMEOUT_MS_MAX)?.unwrap_or(TIMEOUT_MS_DEFAULT);
     Ok(Duration::from_millis(timeout_ms.unsigned_abs()))
 }
 
 impl Goal {
-    fn parse(body: Value) -> Answer<Goal> {
+    fn parse(body: Value) -> HttpResult<Goal> {
         let fields = Fields::parse(body, &["group", "members", "caught_up", "topics", "timeout_ms"])?;
         let names = |value: &Value| {
             let list = value.as_array().filter(|list| !list.is_empty())?;
@@ -94,18 +94,18 @@ impl Goal {
             timeout: timeout(&fields)?,
         };
         if goal.topics.is_some() && !goal.caught_up {
-            return Err(Refusal::bad("the field topics is allowed only with \"caught_up\":true"));
+            return Err(Rejection::bad("the field topics is allowed only with \"caught_up\":true"));
         }
         Ok(goal)
     }
 
-    async fn poll(&self, nodes: &Nodes, user: &User) -> Answer {
+    async fn poll(&self, nodes: &Nodes, user: &User) -> HttpResult {
         let deadline = Instant::now() + self.timeout;
         let mut interval = POLL_INTERVAL_MIN;
         let missing = loop {
             match self.check(nodes).await {
                 Ok(status) => return Ok(json!({ "state": status.state, "members": status.members.len() })),
-                Err(Unmet::Failed(refusal)) => return Err(refusal),
+                Err(Unmet::Failed(rejection)) => return Err(rejection),
                 Err(_) if Instant::now() < deadline => time::sleep(interval).await,
                 Err(Unmet::NoGroup) => break groups::not_found(&nodes.node, user, &self.group).await,
                 Err(Unmet::NotYet(missing)) => break missing,
@@ -115,17 +115,17 @@ impl Goal {
         Err(self.timed_out(&missing))
     }
 
-    fn timed_out(&self, missing: &str) -> Refusal {
+    fn timed_out(&self, missing: &str) -> Rejection {
         let text =
             format!("the wait for group {:?} timed out after {} ms: {missing}", self.group, self.timeout.as_millis());
-        Refusal::new(StatusCode::GATEWAY_TIMEOUT, text)
+        Rejection::new(StatusCode::GATEWAY_TIMEOUT, text)
     }
 
     async fn check(&self, nodes: &Nodes) -> Result<GroupStatus, Unmet> {
         let node = &nodes.node;
-        let status = groups::status(nodes, &self.group).await.map_err(|refusal| match refusal.status {
-            StatusCode::SERVICE_UNAVAILABLE => Unmet::NotYet(refusal.text),
-            _ => Unmet::Failed(refusal),
+        let status = groups::status(nodes, &self.group).await.map_err(|rejection| match rejection.status {
+            StatusCode::SERVICE_UNAVAILABLE => Unmet::NotYet(rejection.text),
+            _ => Unmet::Failed(rejection),
         });
         let status = status?.ok_or(Unmet::NoGroup)?;
         let positions = self.positions(node, &status).await?;

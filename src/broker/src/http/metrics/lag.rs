@@ -112,12 +112,12 @@ async fn add_share_groups(
     node: &Arc<Node>,
 ) -> usize {
     let deadline = Instant::now() + node.config.waits.lag_round;
-    let mut unanswered = shared.len();
+    let mut outstanding = shared.len();
     let mut waiting = shared.into_iter();
     let mut asked = JoinSet::new();
     loop {
-        let room = if Instant::now() < deadline { SUMMARIES_AT_ONCE - asked.len() } else { 0 };
-        for (key, topic) in waiting.by_ref().take(room) {
+        let remaining = if Instant::now() < deadline { SUMMARIES_AT_ONCE - asked.len() } else { 0 };
+        for (key, topic) in waiting.by_ref().take(remaining) {
             let asker = Arc::clone(node);
             let ask = async move {
                 let summary = time::timeout_at(deadline, persister::summary(&*asker, &key)).await;
@@ -126,9 +126,9 @@ async fn add_share_groups(
             // Keep this off the control runtime: a shard of this node is locked while it writes to its disk.
             asked.spawn_on(ask, node.share_coordinators.runtime());
         }
-        let Some(answer) = asked.join_next().await else { return unanswered };
-        let Ok((Ok(Ok(summary)), key, topic)) = answer else { continue };
-        unanswered -= 1;
+        let Some(response) = asked.join_next().await else { return outstanding };
+        let Ok((Ok(Ok(summary)), key, topic)) = response else { continue };
+        outstanding -= 1;
         // A group that has not fetched from the partition has no offset there.
         if summary.start_offset >= 0 {
             let offset = summary.start_offset;
@@ -158,9 +158,9 @@ async fn ends(positions: &[Position], node: &Arc<Node>, image: &MetadataImage) -
         let wait = node.config.waits.lag_round;
         asked.spawn(boxed(async move { time::timeout(wait, node.groups.end_offsets_at(leader, &topics)).await }));
     }
-    while let Some(answers) = asked.join_next().await {
-        let Ok(Ok(Ok(answers))) = answers else { continue };
-        ends.extend(answers.into_iter().filter_map(|(topic, index, end)| Some(((topic, index), end.ok()?))));
+    while let Some(responses) = asked.join_next().await {
+        let Ok(Ok(Ok(responses))) = responses else { continue };
+        ends.extend(responses.into_iter().filter_map(|(topic, index, end)| Some(((topic, index), end.ok()?))));
     }
     ends
 }

@@ -3,7 +3,7 @@
 
 use super::page::{Counter, Gauge, Page, Sample};
 use super::{groups, lag, raft};
-use crate::http::damage::damaged_replicas;
+use crate::http::corruption::corrupt_replicas;
 use crate::node::Node;
 use crate::remote::RemoteLogManager;
 use crate::replica::Replica;
@@ -48,7 +48,7 @@ pub fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
         node.remote.iter().try_for_each(|remote| tiered_storage(page, remote))?;
         replica_manager(page, node, &local)?;
         partitions(page, &local)?;
-        damage(page, node)?;
+        corruption(page, node)?;
         if may_wait {
             transactions(page, node, &local)?;
             groups::write(page, node)?;
@@ -201,7 +201,7 @@ fn disks(page: &mut Page<'_>, node: &Node) -> fmt::Result {
     }
     let is_full = |at: usize| {
         let labels = vec![("path", directories.path(at).display().to_string())];
-        (labels, f64::from(u8::from(directories.space(at).is_lacking())))
+        (labels, f64::from(u8::from(directories.space(at).is_short_of_space())))
     };
     page.family(
         "ottla_log_dir_full",
@@ -360,7 +360,7 @@ fn topic_help(meter: TopicMeter) -> &'static str {
         TopicMeter::FailedFetchRequests => {
             "Fetch requests that failed with CORRUPT_MESSAGE or UNKNOWN_SERVER_ERROR, counted once for each partition."
         }
-        TopicMeter::SchemaRefusedBatches => "Batches that schema validation has rejected.",
+        TopicMeter::SchemaRejectedBatches => "Batches that schema validation has rejected.",
         TopicMeter::SchemaDeferredBatches => {
             "Batches that producers must retry, because the schema registry did not respond."
         }
@@ -384,7 +384,7 @@ fn topic_help(meter: TopicMeter) -> &'static str {
 /// Writes the schema validation counters. Topics with a count of zero are omitted, because most use no validation.
 fn schema_validation(page: &mut Page<'_>, node: &Node) -> fmt::Result {
     let meters = [
-        ("ottla_schema_validation_refused_batches", TopicMeter::SchemaRefusedBatches),
+        ("ottla_schema_validation_refused_batches", TopicMeter::SchemaRejectedBatches),
         ("ottla_schema_validation_deferred_batches", TopicMeter::SchemaDeferredBatches),
     ];
     for (name, meter) in meters {
@@ -562,14 +562,14 @@ fn partitions(page: &mut Page<'_>, local: &[LocalReplica]) -> fmt::Result {
 }
 
 /// Reports damaged replicas and their repair. Kafka has none of these metrics.
-fn damage(page: &mut Page<'_>, node: &Node) -> fmt::Result {
-    let damaged = damaged_replicas(node);
+fn corruption(page: &mut Page<'_>, node: &Node) -> fmt::Result {
+    let corrupt = corrupt_replicas(node);
     page.gauge(
         "ottla_damaged_replicas",
         "Replicas on this broker that cannot serve some of their offsets, which are corrupt or missing.",
-        damaged.len() as f64,
+        corrupt.len() as f64,
     )?;
-    let mut lost = damaged.iter().map(|replica| (labels(&replica.topic, replica.index), replica.lost.count() as f64));
+    let mut lost = corrupt.iter().map(|replica| (labels(&replica.topic, replica.index), replica.lost.count() as f64));
     page.family(
         "ottla_partition_lost_offsets",
         "Offsets that a replica cannot serve, because they are corrupt or missing.",
@@ -597,7 +597,7 @@ fn damage(page: &mut Page<'_>, node: &Node) -> fmt::Result {
         (
             "ottla_truncations_refused",
             "Times that a follower kept committed records that its leader was missing, and asked for another leader.",
-            &node.metrics.truncations_refused,
+            &node.metrics.truncations_rejected,
         ),
         (
             "ottla_truncations_set_aside",

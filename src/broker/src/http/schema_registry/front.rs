@@ -37,7 +37,7 @@ struct Front {
 enum Failure {
     Unreached(String),
     /// The broker with this address may have received the request.
-    Unanswered(String),
+    NoResponse(String),
 }
 
 /// Starts serving, and returns once a broker responds. An error carries a message for the user.
@@ -51,8 +51,8 @@ pub async fn open(Bound { sockets, hosts, .. }: Bound, config: Config, strictnes
             Ok(reply) if reply.status == 200 => return Ok(()),
             Ok(reply) => return Err(io::Error::other(reply.json()["message"].as_str().unwrap_or_default().to_owned())),
             // A single disconnect could be caused by a broker that is shutting down.
-            Err(Failure::Unanswered(_)) if hang_ups < 3 => hang_ups += 1,
-            Err(Failure::Unanswered(broker)) => {
+            Err(Failure::NoResponse(_)) if hang_ups < 3 => hang_ups += 1,
+            Err(Failure::NoResponse(broker)) => {
                 return Err(io::Error::other(format!(
                     "{broker} speaks Kafka's protocol, but has no schema registry: it has to be Ottla, in a release that has one"
                 )));
@@ -94,9 +94,9 @@ impl Front {
             None => self.connect().await?,
         };
         let body = call.encode(Sender::Port);
-        let answer = session.connection.call(PEER, 0, &body, 2 * REPLY_BYTES_MAX, 3 * calls::TIME_MAX).await;
-        let unanswered = || Failure::Unanswered(format!("{}:{}", session.node.host, session.node.port));
-        let reply = answer.ok().and_then(Reply::decode).ok_or_else(unanswered)?;
+        let response = session.connection.call(PEER, 0, &body, 2 * REPLY_BYTES_MAX, 3 * calls::TIME_MAX).await;
+        let no_response = || Failure::NoResponse(format!("{}:{}", session.node.host, session.node.port));
+        let reply = response.ok().and_then(Reply::decode).ok_or_else(no_response)?;
         self.idle.lock().push(session);
         Ok(reply)
     }
@@ -113,14 +113,14 @@ impl Service for Arc<Front> {
         Ok(())
     }
 
-    async fn answer(&self, (): (), call: Call) -> Reply {
+    async fn respond(&self, (): (), call: Call) -> Reply {
         let forwarded = match self.forward(&call).await {
-            Err(Failure::Unanswered(_)) if call.is_repeatable() => self.forward(&call).await,
+            Err(Failure::NoResponse(_)) if call.is_repeatable() => self.forward(&call).await,
             other => other,
         };
         forwarded.unwrap_or_else(|failure| match failure {
             Failure::Unreached(why) => Code::Unavailable.says(format!("No broker can be reached: {why}")).into(),
-            Failure::Unanswered(broker) => {
+            Failure::NoResponse(broker) => {
                 Code::Forwarding.says(format!("The broker {broker} does not respond")).into()
             }
         })

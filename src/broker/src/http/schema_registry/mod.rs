@@ -10,10 +10,10 @@ mod port;
 mod timer;
 
 use self::listener::Choice;
-use self::port::{Peer, Service, refused};
+use self::port::{Peer, Service, rejected};
 use super::login::{Logins, User};
 use crate::http::binding::Acceptor;
-use crate::http::{self, Answer, BindError, Bound, Refusal};
+use crate::http::{self, BindError, Bound, HttpResult, Rejection};
 use crate::node::Node;
 use crate::security::listeners::Guard;
 use crate::server::schema_registry::calls;
@@ -96,11 +96,11 @@ impl Service for NodeService {
     async fn log_in(&self, headers: &HeaderMap, peer: &Peer) -> Result<User, Error> {
         let guard = self.guard()?;
         let certified = peer.certified.clone().transpose().map_err(|why| Code::Unauthenticated.says(why))?;
-        self.logins.user_at(&self.node, guard, headers, peer.address, certified).await.map_err(refused)
+        self.logins.user_at(&self.node, guard, headers, peer.address, certified).await.map_err(rejected)
     }
 
-    async fn answer(&self, user: User, call: Call) -> Reply {
-        answer_user(&self.node, &user, &call).await
+    async fn respond(&self, user: User, call: Call) -> Reply {
+        respond_to_user(&self.node, &user, &call).await
     }
 
     fn note(&self, call: &Call, reply: &Reply) {
@@ -125,35 +125,35 @@ impl NodeService {
 }
 
 /// Handles a request if the user is authorized for it.
-pub(super) async fn answer_user(node: &Arc<Node>, user: &User, call: &Call) -> Reply {
+pub(super) async fn respond_to_user(node: &Arc<Node>, user: &User, call: &Call) -> Reply {
     match authorize(node, user, call).await {
-        Ok(()) => calls::answer(node, call, None).await,
-        Err(refusal) => refusal,
+        Ok(()) => calls::respond(node, call, None).await,
+        Err(rejection) => rejection,
     }
 }
 
 /// Turns a reply into a response of the admin listener.
-pub(super) fn checked(reply: &Reply) -> Answer {
-    let answer = reply.json();
+pub(super) fn checked(reply: &Reply) -> HttpResult {
+    let response = reply.json();
     if reply.status == 200 {
-        return Ok(answer);
+        return Ok(response);
     }
     let status = StatusCode::from_u16(reply.status).unwrap_or(StatusCode::SERVICE_UNAVAILABLE);
-    Err(Refusal::new(status, answer["message"].as_str().unwrap_or_default()))
+    Err(Rejection::new(status, response["message"].as_str().unwrap_or_default()))
 }
 
 async fn authorize(node: &Arc<Node>, user: &User, call: &Call) -> Result<(), Reply> {
     let request = Request::of(call)?;
     if let Some((operation, resource)) = request.permission() {
-        user.authorize(operation, resource).map_err(refused)?;
+        user.authorize(operation, resource).map_err(rejected)?;
     }
     // The number of contexts is limited, so creating a context requires the same permission as deleting one.
     if let Some(context) = request.context_to_create()
         && !user.may(Operation::AlterConfigs, Resource::Cluster)
         && !is_open_to_writers(node, context).await?
     {
-        user.authorize(Operation::AlterConfigs, Resource::Cluster).map_err(|refusal| {
-            Code::Forbidden.says(format!("The context {context} does not exist, and {}", refusal.text))
+        user.authorize(Operation::AlterConfigs, Resource::Cluster).map_err(|rejection| {
+            Code::Forbidden.says(format!("The context {context} does not exist, and {}", rejection.text))
         })?;
     }
     Ok(())
@@ -162,14 +162,14 @@ async fn authorize(node: &Arc<Node>, user: &User, call: &Call) -> Result<(), Rep
 /// Whether the context exists, or an operator has configured it.
 async fn is_open_to_writers(node: &Arc<Node>, context: &str) -> Result<bool, Reply> {
     let name = utf8_percent_encode(context, NON_ALPHANUMERIC).to_string();
-    let listed = calls::answer(node, &Call::get(format!("/contexts?contextPrefix={name}")), None).await;
+    let listed = calls::respond(node, &Call::get(format!("/contexts?contextPrefix={name}")), None).await;
     if listed.status != 200 {
         return Err(listed);
     }
     if listed.json().as_array().is_some_and(|all| all.iter().any(|it| it == context)) {
         return Ok(true);
     }
-    let config = calls::answer(node, &Call::get(format!("/config/:{name}:")), None).await;
+    let config = calls::respond(node, &Call::get(format!("/config/:{name}:")), None).await;
     match config.status {
         200 => Ok(true),
         404 => Ok(false),

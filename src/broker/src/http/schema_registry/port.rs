@@ -4,8 +4,8 @@
 
 use super::timer::HttpTimer;
 use crate::http::binding::{Acceptor, AllBusy, Connection};
-use crate::http::guard::{Hosts, Refused};
-use crate::http::{self, Refusal, Response, message};
+use crate::http::guard::{Hosts, RejectedRequest};
+use crate::http::{self, Rejection, Response, message};
 use crate::time;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
@@ -56,7 +56,7 @@ pub trait Service: Send + Sync + 'static {
 
     fn log_in(&self, headers: &HeaderMap, peer: &Peer) -> impl Future<Output = Result<Self::User, Error>> + Send;
 
-    fn answer(&self, user: Self::User, call: Call) -> impl Future<Output = Reply> + Send;
+    fn respond(&self, user: Self::User, call: Call) -> impl Future<Output = Reply> + Send;
 
     /// Sees every response, including the port's own rejections. `call` has no body.
     fn note(&self, _call: &Call, _reply: &Reply) {}
@@ -96,7 +96,7 @@ impl<S: Service> Port<S> {
             }
         };
         let peer = Peer { address, certified };
-        let respond = |request: Result<Request<Incoming>, Refused>| async {
+        let respond = |request: Result<Request<Incoming>, RejectedRequest>| async {
             let call = request.as_ref().ok().map(|request| call_of(request.method(), request.uri()));
             let reply = self.reply(request, &peer, is_busy).await.unwrap_or_else(Reply::from);
             call.iter().for_each(|call| self.service.note(call, &reply));
@@ -116,21 +116,21 @@ impl<S: Service> Port<S> {
 
     async fn reply(
         &self,
-        request: Result<Request<Incoming>, Refused>,
+        request: Result<Request<Incoming>, RejectedRequest>,
         peer: &Peer,
         is_busy: &AtomicBool,
     ) -> Result<Reply, Error> {
-        let (head, mut body) = request.map_err(|foreign| refused(foreign.refusal))?.into_parts();
+        let (head, mut body) = request.map_err(|foreign| rejected(foreign.rejection))?.into_parts();
         let user = self.service.log_in(&head.headers, peer).await?;
         let is_small = body.size_hint().upper().is_some_and(|bytes| bytes <= SMALL_BYTES as u64);
         let slots = (!is_small).then_some(&self.request_slots);
         let (read, _slot) = receive(slots, http::read_body(&mut body, BODY_BYTES_MAX)).await?;
-        let body = read.map_err(|refusal| {
+        let body = read.map_err(|reason| {
             tokio::spawn(boxed(time::timeout(
                 DRAIN_TIME,
                 async move { while let Some(Ok(_)) = body.frame().await {} },
             )));
-            refused(refusal)
+            rejected(reason)
         })?;
         is_busy.store(true, Ordering::Relaxed);
         let mut call = Call { body: body.into(), ..call_of(&head.method, &head.uri) };
@@ -138,7 +138,7 @@ impl<S: Service> Port<S> {
         if let Err(rejection) = strict::admit(&mut call, self.strictness, header) {
             return Ok(rejection);
         }
-        let mut reply = self.service.answer(user, call).await;
+        let mut reply = self.service.respond(user, call).await;
         if reply.body.len() > SMALL_BYTES {
             // The response cannot wait for a slot, because it holds its memory already.
             let slot = Arc::clone(&self.response_slots).try_acquire_owned().map_err(|_| busy())?;
@@ -174,14 +174,14 @@ fn call_of(method: &Method, uri: &Uri) -> Call {
     Call { method: method.to_string(), ..Call::get(uri.path_and_query().map_or("/", |it| it.as_str()).to_owned()) }
 }
 
-pub fn refused(refusal: Refusal) -> Error {
-    let code = match refusal.status {
+pub fn rejected(rejection: Rejection) -> Error {
+    let code = match rejection.status {
         StatusCode::UNAUTHORIZED => Code::Unauthenticated,
         StatusCode::FORBIDDEN => Code::Forbidden,
         StatusCode::PAYLOAD_TOO_LARGE => Code::BodyTooLarge,
         _ => Code::BadRequest,
     };
-    code.says(refusal.text)
+    code.says(rejection.text)
 }
 
 fn response(Reply { status, body }: Reply) -> Response {

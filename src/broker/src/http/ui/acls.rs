@@ -1,12 +1,12 @@
 //! The UI's read-only list of ACLs, from this node's metadata, as DescribeAcls returns them.
 
 use super::rows::Rows;
-use crate::http::{Answer, Fields, User};
+use crate::http::{Fields, HttpResult, User};
 use crate::node::Node;
 use ottla_metadata::acl::{Acl, Operation, Resource};
 use serde_json::{Value, json};
 
-pub fn list(node: &Node, user: &User, body: Value) -> Answer {
+pub fn list(node: &Node, user: &User, body: Value) -> HttpResult {
     user.authorize(Operation::Describe, Resource::Cluster)?;
     let rows = Rows::parse(&Fields::parse(body, &Rows::FIELDS)?)?;
     let has_authorizer = node.security.authorization.is_some();

@@ -3,7 +3,7 @@
 //! A reservation of `work_memory` must not be held across an await. So a query that reads or encodes records first waits
 //! for an allowance from a quarter of the node's memory, and sizes all of these by it.
 
-use crate::http::{self, Answer, Refusal};
+use crate::http::{self, HttpResult, Rejection};
 use bytes::Bytes;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
@@ -14,7 +14,7 @@ const TOTAL_MIB_MAX: u64 = 8 << 10;
 const LISTS_MAX: u32 = 8;
 const LIST_MIB_MIN: u32 = 32;
 /// This is enough for fields of 16 MiB.
-const WHOLE_MIB: u32 = 256;
+const COMPLETE_MIB: u32 = 256;
 /// A smaller message needs no allowance while it is sent, so that a slow peer does not delay other queries.
 const SMALL_BYTES: usize = 1 << 20;
 
@@ -23,7 +23,7 @@ pub enum Need {
     /// Truncated records, or one record that is written.
     List,
     /// Complete records.
-    Whole,
+    Complete,
 }
 
 #[derive(Debug)]
@@ -55,9 +55,9 @@ pub struct Lease<'a> {
 
 impl Lease<'_> {
     /// Waits for the query's allowance. Precondition: the user is authorized, and the query has none yet.
-    pub async fn take(&mut self, need: Need) -> Answer<Allowance> {
+    pub async fn take(&mut self, need: Need) -> HttpResult<Allowance> {
         let Allowances { free, total_mib } = self.allowances;
-        let least_mib = if need == Need::Whole { WHOLE_MIB } else { LIST_MIB_MIN };
+        let least_mib = if need == Need::Complete { COMPLETE_MIB } else { LIST_MIB_MIN };
         let mib = (total_mib / LISTS_MAX).clamp(least_mib.min(*total_mib), *total_mib);
         self.permit = tokio::select! {
             biased;
@@ -67,8 +67,8 @@ impl Lease<'_> {
         self.check_caller().map(|()| Allowance { bytes: (mib as usize) << 20 })
     }
 
-    pub fn check_caller(&self) -> Answer<()> {
-        if self.caller.is_closed() { Err(Refusal::unavailable("the connection was closed")) } else { Ok(()) }
+    pub fn check_caller(&self) -> HttpResult<()> {
+        if self.caller.is_closed() { Err(Rejection::unavailable("the connection was closed")) } else { Ok(()) }
     }
 
     /// Gives the allowance back, unless the `bytes` that the query still holds are many.

@@ -5,8 +5,8 @@
 
 use super::offline::OfflineReplicas;
 use super::rows::{ROWS_MAX, Rows, may_describe};
-use crate::http::damage::damaged_replicas;
-use crate::http::{Answer, Fields, Refusal, User, fault_names};
+use crate::http::corruption::corrupt_replicas;
+use crate::http::{Fields, HttpResult, Rejection, User, fault_names};
 use crate::node::Node;
 use crate::server::admin_client::{ask, checked};
 use crate::telemetry::request_log::Logged;
@@ -62,22 +62,22 @@ pub fn brokers(node: &Node, user: &User) -> Value {
             "leaders": leaders, "replicas": replicas,
         })
     });
-    let damage = damage(node, user);
+    let corrupt = corruption(node, user);
     json!({
-        "controller": node.controller.leader().id, "brokers": Vec::from_iter(brokers), "damage": damage,
+        "controller": node.controller.leader().id, "brokers": Vec::from_iter(brokers), "damage": corrupt,
         "offline_replicas": OfflineReplicas::new(node, &image).list(user),
     })
 }
 
 /// Describes this node's corrupt replicas. No Kafka request returns another broker's lost offsets. Returns null on a
 /// node without replicas, and for a user who may not describe its log directories.
-fn damage(node: &Node, user: &User) -> Value {
+fn corruption(node: &Node, user: &User) -> Value {
     if !node.config.roles.broker || !user.may(Operation::Describe, Resource::Cluster) {
         return Value::Null;
     }
-    let mut damaged = damaged_replicas(node);
-    damaged.retain(|replica| may_describe(user, &replica.topic));
-    let shown = damaged.iter().take(ROWS_MAX as usize).map(|replica| {
+    let mut corrupt = corrupt_replicas(node);
+    corrupt.retain(|replica| may_describe(user, &replica.topic));
+    let shown = corrupt.iter().take(ROWS_MAX as usize).map(|replica| {
         let ranges = replica.lost.ranges();
         json!({
             "topic": &*replica.topic,
@@ -88,23 +88,24 @@ fn damage(node: &Node, user: &User) -> Value {
             "peer": replica.peer,
         })
     });
-    json!({ "total": damaged.len(), "replicas": Vec::from_iter(shown), "repairs": node.metrics.repairs.count() })
+    json!({ "total": corrupt.len(), "replicas": Vec::from_iter(shown), "repairs": node.metrics.repairs.count() })
 }
 
 /// Returns a broker's settings as DescribeConfigs does: without the values of secrets.
-pub async fn settings(node: &Arc<Node>, user: &User, body: Value) -> Answer {
+pub async fn settings(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     user.authorize(Operation::DescribeConfigs, Resource::Cluster)?;
     let id = Fields::parse(body, &["broker"])?.required_index("broker")?;
     if node.metadata.image().broker(id).is_none() {
-        return Err(Refusal::missing(format!("there is no broker {id}")));
+        return Err(Rejection::missing(format!("there is no broker {id}")));
     }
     let resource = DescribeConfigsResource::default().with_resource_type(ConfigResource::BROKER);
     let resource = resource.with_resource_name(text(&id.to_string())).with_configuration_keys(None);
     let response = ask(node, id, &DescribeConfigsRequest::default().with_resources(vec![resource]), 4).await;
     let result = response.and_then(|mut response| response.results.pop().ok_or(KafkaError::UnknownServerError));
     let configs = result.and_then(|result| checked(result.error_code).map(|()| result.configs));
-    let failed =
-        |error: KafkaError| Refusal::unavailable(format!("broker {id} did not return its settings: {}", error.name()));
+    let failed = |error: KafkaError| {
+        Rejection::unavailable(format!("broker {id} did not return its settings: {}", error.name()))
+    };
     let shown = configs.map_err(failed)?.into_iter().map(|it| {
         let source = match it.config_source {
             code if code == ConfigSource::DynamicBroker as i8 => "dynamic",
@@ -118,7 +119,7 @@ pub async fn settings(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     Ok(json!({ "configs": Vec::from_iter(shown) }))
 }
 
-pub fn requests(node: &Node, user: &User, body: Value) -> Answer {
+pub fn requests(node: &Node, user: &User, body: Value) -> HttpResult {
     user.authorize(Operation::Describe, Resource::Cluster)?;
     let fields = Fields::parse(body, &["search", "limit", "errors_only"])?;
     let rows = Rows::parse(&fields)?;

@@ -10,7 +10,7 @@ use super::content::Content;
 use super::exact::{Exact, Selector, Skipped};
 use super::records;
 use super::scan::{Cursor, Direction, Scan};
-use crate::http::{Answer, Refusal};
+use crate::http::{HttpResult, Rejection};
 use crate::node::Node;
 use bytes::Bytes;
 use ottla_base::work_memory::Denied;
@@ -48,13 +48,13 @@ impl<'a> Committed<'a> {
         topic: &TopicImage,
         ranges: &BTreeMap<i32, Range<i64>>,
         selector: &Arc<Selector>,
-    ) -> Answer<Committed<'a>> {
+    ) -> HttpResult<Committed<'a>> {
         // A control runs to its end, even if its caller has gone.
         let (caller, _waiting) = oneshot::channel();
         let mut lease = allowances.lease(caller);
-        let allowance = lease.take(Need::Whole).await?;
+        let allowance = lease.take(Need::Complete).await?;
         let exact = Some(Exact { selector: Arc::clone(selector), skipped: Skipped::default() });
-        let content = Content { exact, ..records::content(node, topic, Need::Whole, allowance) };
+        let content = Content { exact, ..records::content(node, topic, Need::Complete, allowance) };
         let cursors = ranges.iter().map(|(index, it)| (*index, Cursor::new(it.start, it.start, it.end, it.end)));
         let mut scan = Scan::new(cursors.collect(), Direction::Newer, content, RECORDS_MAX + 1, allowance);
         // Unlike in the web UI, a record is kept only as text, so twice as much fits into the allowance.
@@ -64,9 +64,11 @@ impl<'a> Committed<'a> {
         }
         if let Some(why) = records::failure(topic, &scan) {
             let is_busy = matches!(scan.failure, Some((_, Unreadable::Memory(Denied::Busy))));
-            return Err(if is_busy { Refusal::unavailable(why) } else { Refusal::conflict(why) });
+            return Err(if is_busy { Rejection::unavailable(why) } else { Rejection::conflict(why) });
         } else if scan.content.decoder.has_failed {
-            return Err(Refusal::unavailable("the schema registry does not respond, so the records cannot be decoded"));
+            return Err(Rejection::unavailable(
+                "the schema registry does not respond, so the records cannot be decoded",
+            ));
         }
         let (records, limit) = within_limits(scan.finish());
         let has_more = scan.cursors.values().any(|it| !it.has_failed && it.left(Direction::Newer) > 0);

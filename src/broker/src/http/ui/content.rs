@@ -77,7 +77,7 @@ impl Content {
             let is_decodable = bytes.len() <= bytes_max.max(DECODED_BYTES_MAX);
             let decoded = if is_decodable { self.decoder.decode(record, part, extent) } else { None };
             // An export must not get bytes in place of JSON because of a limit, without saying so.
-            let is_limited = matches!(extent, Extent::Whole(_))
+            let is_limited = matches!(extent, Extent::Complete(_))
                 && match decoded.as_ref().map(|decoded| &decoded.text) {
                     Some(Err(DecodeError::Memory(_) | DecodeError::LargeSchema(_))) => true,
                     Some(Err(DecodeError::InvalidPayload(_))) => {

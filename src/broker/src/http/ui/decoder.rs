@@ -288,7 +288,7 @@ fn schema_of(reply: &Reply) -> Result<Schema, DecodeError> {
         Ok(Schema {
             id: response["id"].clone(),
             context: response.get("context").filter(|context| *context != ".").cloned(),
-            parsed: Parsed::of_answer(&response).map_err(DecodeError::InvalidSchema),
+            parsed: Parsed::of_response(&response).map_err(DecodeError::InvalidSchema),
         })
     });
     parsing.map_err(DecodeError::Memory)?

@@ -2,7 +2,7 @@
 
 use super::rows::may_describe;
 use super::{fan_out, sizes};
-use crate::http::{Answer, Fields, User};
+use crate::http::{Fields, HttpResult, User};
 use crate::node::Node;
 use crate::server::admin_client::ask;
 use ottla_base::errors::KafkaError;
@@ -31,7 +31,7 @@ pub enum Fault {
 }
 
 /// Describes the directories of one broker, or of all. A broker that is down or fails has an error instead.
-pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
+pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     user.authorize(Operation::Describe, Resource::Cluster)?;
     let only = Fields::parse(body, &["broker"])?.index("broker")?;
     let image = node.metadata.image_full();
@@ -122,6 +122,6 @@ fn own_fault(node: &Node, at: usize) -> Option<Fault> {
     } else if node.progress.paces().get(at).is_some_and(|(_, pace)| *pace == Pace::Hung) {
         Some(Fault::Hung)
     } else {
-        directories.space(at).is_lacking().then_some(Fault::Full)
+        directories.space(at).is_short_of_space().then_some(Fault::Full)
     }
 }

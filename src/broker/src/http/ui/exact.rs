@@ -104,7 +104,7 @@ pub fn show(decoder: &mut Decoder, stored: &Stored<'_>, bytes_max: usize) -> Rea
         return Ok((json!([size, null]), 0));
     }
     let [key, value] = [Part::Key, Part::Value].map(|part| {
-        let field = field(part.of(record)?, decoder.decode(record, part, Extent::Whole(bytes_max)));
+        let field = field(part.of(record)?, decoder.decode(record, part, Extent::Complete(bytes_max)));
         size += field["json"].as_str().map_or(0, str::len);
         Some(field)
     });

@@ -6,7 +6,7 @@ use super::lag::{self, GroupLag, Lag, Sum};
 use super::members::{self, Member, Members};
 use super::rows::{Rows, may_describe, visible_partitions};
 use super::{blockers, topics};
-use crate::http::{Answer, Fields, Refusal, User, diagnoses};
+use crate::http::{Fields, HttpResult, Rejection, User, diagnoses};
 use crate::node::Node;
 use crate::server::admin_client::alive_brokers;
 use crate::server::admin_client::offsets::{self, Group};
@@ -56,7 +56,7 @@ fn row(group: &Group, sum: Sum, members: Option<usize>) -> Value {
     })
 }
 
-pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
+pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     let rows = Rows::parse(&Fields::parse(body, &Rows::FIELDS)?)?;
     let (mut all, missing) = describable(node, user).await;
     all.retain(|group| rows.matches(&group.name));
@@ -76,7 +76,7 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
 }
 
 /// Lists the groups that read a topic or have an offset in it, with their members and their lag in that topic.
-pub async fn of_topic(node: &Arc<Node>, user: &User, body: Value) -> Answer {
+pub async fn of_topic(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     let topic = topics::find(node, user, &Fields::parse(body, &["topic"])?, Operation::Describe)?;
     let (all, missing) = describable(node, user).await;
     let group_lags = lag::of_groups(node, &all).await;
@@ -92,7 +92,7 @@ pub async fn of_topic(node: &Arc<Node>, user: &User, body: Value) -> Answer {
     Ok(json!({ "groups": Vec::from_iter(shown), "missing": Missing { unread, ..missing } }))
 }
 
-pub async fn describe(node: &Arc<Node>, user: &User, body: Value, history: &Mutex<History>) -> Answer {
+pub async fn describe(node: &Arc<Node>, user: &User, body: Value, history: &Mutex<History>) -> HttpResult {
     let group = find(node, user, &Fields::parse(body, &["group"])?).await?;
     let group_lags = lag::of_groups(node, std::slice::from_ref(&group)).await;
     let group_lag = group_lags.get(&group.name).ok_or_else(|| unavailable(KafkaError::CoordinatorNotAvailable))?;
@@ -120,7 +120,7 @@ pub async fn describe(node: &Arc<Node>, user: &User, body: Value, history: &Mute
 }
 
 /// Returns a group's rebalance history. It names members, so it requires the same permissions as the member list.
-pub async fn rebalances(node: &Arc<Node>, user: &User, body: Value) -> Answer {
+pub async fn rebalances(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     let group = find(node, user, &Fields::parse(body, &["group"])?).await?;
     let members = members::of_groups(node, std::slice::from_ref(&group)).await.remove(&group.name);
     let members = members.ok_or_else(|| unavailable(KafkaError::CoordinatorNotAvailable))?;
@@ -129,13 +129,13 @@ pub async fn rebalances(node: &Arc<Node>, user: &User, body: Value) -> Answer {
 }
 
 /// Authorizes Describe on the group that `fields` name, and asks its coordinator for it.
-pub async fn find(node: &Arc<Node>, user: &User, fields: &Fields) -> Answer<Group> {
+pub async fn find(node: &Arc<Node>, user: &User, fields: &Fields) -> HttpResult<Group> {
     let name = fields.required_name("group")?;
     user.authorize(Operation::Describe, Resource::Group(name))?;
-    let missing = || Refusal::missing(format!("there is no group {name:?}"));
+    let missing = || Rejection::missing(format!("there is no group {name:?}"));
     node.groups.partition_for(name).ok_or_else(missing)?;
     let coordinator = node.groups.leader_for(name, &node.metadata.image_full()).ok_or_else(|| {
-        Refusal::unavailable(format!(
+        Rejection::unavailable(format!(
             "the group has no coordinator: its partition of {CONSUMER_OFFSETS_TOPIC} is offline"
         ))
     })?;
@@ -144,10 +144,10 @@ pub async fn find(node: &Arc<Node>, user: &User, fields: &Fields) -> Answer<Grou
     all.into_iter().find(|group| group.name == name).ok_or_else(missing)
 }
 
-fn unavailable(error: KafkaError) -> Refusal {
-    Refusal::unavailable(format!("the group's coordinator does not respond: {}", error.name()))
+fn unavailable(error: KafkaError) -> Rejection {
+    Rejection::unavailable(format!("the group's coordinator does not respond: {}", error.name()))
 }
 
-fn hidden() -> Refusal {
-    Refusal::forbidden("the group reads a topic that this user may not describe")
+fn hidden() -> Rejection {
+    Rejection::forbidden("the group reads a topic that this user may not describe")
 }

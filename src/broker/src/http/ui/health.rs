@@ -9,7 +9,7 @@ use super::offline::OfflineReplicas;
 use super::rows::may_describe;
 use super::{disks, fan_out};
 use crate::http::User;
-use crate::http::damage::damaged_replicas;
+use crate::http::corruption::corrupt_replicas;
 use crate::node::Node;
 use crate::server::admin_client::{alive_brokers, ask};
 use ottla_metadata::acl::{Operation, Resource};
@@ -43,7 +43,7 @@ pub async fn describe(node: &Arc<Node>, user: &User) -> Value {
     // Failed coordinators are not visible in the metadata: a broker remains the leader of a partition that it could not
     // load.
     let failed_coordinators = [node.groups.counts(), node.transactions.shards.counts()].map(|[_, _, failed]| failed);
-    let mut corrupt = if sees_disks { damaged_replicas(node) } else { Vec::new() };
+    let mut corrupt = if sees_disks { corrupt_replicas(node) } else { Vec::new() };
     corrupt.retain(|replica| may_describe(user, &replica.topic));
     json!({
         "stale": why_stale(node, has_controller), "has_controller": has_controller, "down": down,

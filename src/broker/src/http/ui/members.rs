@@ -53,8 +53,8 @@ pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, M
     // The responses of consumer and share groups have the same fields, and different types.
     macro_rules! assigned_by_coordinator {
         ($requests:ident) => {
-            let answers = ask_each(node, $requests, 1).await.into_iter().flatten();
-            for group in answers.flat_map(|answer| answer.groups).filter(|group| group.error_code == 0) {
+            let responses = ask_each(node, $requests, 1).await.into_iter().flatten();
+            for group in responses.flat_map(|response| response.groups).filter(|group| group.error_code == 0) {
                 let all = group.members.iter().map(|it| {
                     let topics = it.assignment.topic_partitions.iter().map(|of| (&**of.topic_name, &of.partitions[..]));
                     member([&it.member_id, &it.client_id, &it.client_host], topics)
@@ -69,9 +69,9 @@ pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, M
     assigned_by_coordinator!(consumer);
     assigned_by_coordinator!(share);
 
-    let answers = ask_each(node, streams, 0).await.into_iter().flatten();
+    let responses = ask_each(node, streams, 0).await.into_iter().flatten();
     let image = node.metadata.image_full();
-    for group in answers.flat_map(|answer| answer.groups).filter(|group| group.error_code == 0) {
+    for group in responses.flat_map(|response| response.groups).filter(|group| group.error_code == 0) {
         let subtopologies = group.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten());
         let all = group.members.iter().map(|it| {
             let topics = it.assignment.active_tasks.iter().flat_map(|tasks| {
@@ -98,8 +98,8 @@ pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, M
         found.insert(group.group_id.to_string(), Members { all, topics_to_authorize });
     }
 
-    let answers = ask_each(node, classic, 5).await.into_iter().flatten();
-    for group in answers.flat_map(|answer| answer.groups).filter(|group| group.error_code == 0) {
+    let responses = ask_each(node, classic, 5).await.into_iter().flatten();
+    for group in responses.flat_map(|response| response.groups).filter(|group| group.error_code == 0) {
         let all = group.members.iter().map(|it| {
             // Other protocol types, such as Kafka Connect, use their own assignment formats.
             let assignment = Some(&it.member_assignment).filter(|_| &*group.protocol_type == "consumer");

@@ -39,7 +39,7 @@ mod sizes;
 mod topics;
 mod transactions;
 
-use super::{Answer, Fields, Refusal, User, activity, diagnoses};
+use super::{Fields, HttpResult, Rejection, User, activity, diagnoses};
 use crate::node::Node;
 use allowance::Lease;
 use bytes::Bytes;
@@ -78,16 +78,22 @@ impl Ui {
     }
 
     /// Returns the body of the response. Reading records stops once `caller` is closed.
-    pub async fn answer(&self, user: &User, query: &str, body: Value, caller: oneshot::Sender<()>) -> Answer<Bytes> {
+    pub async fn respond(
+        &self,
+        user: &User,
+        query: &str,
+        body: Value,
+        caller: oneshot::Sender<()>,
+    ) -> HttpResult<Bytes> {
         let mut lease = self.allowances.lease(caller);
         let text = self.run(user, query, body, &mut lease).await?.to_string();
         Ok(lease.into_body(text))
     }
 
-    async fn run(&self, user: &User, query: &str, body: Value, lease: &mut Lease<'_>) -> Answer {
+    async fn run(&self, user: &User, query: &str, body: Value, lease: &mut Lease<'_>) -> HttpResult {
         let node = &self.node;
         if let Some(route) = query.strip_prefix("write/") {
-            return Box::pin(changes::answer(node, user, route, body, lease)).await;
+            return Box::pin(changes::respond(node, user, route, body, lease)).await;
         }
         match query {
             "node" => Ok(cluster::describe_node(node, user)),
@@ -111,7 +117,7 @@ impl Ui {
             "transactions" => transactions::list(node, user, body).await,
             "subjects" => schemas::list(node, body).await,
             "schema" => schemas::describe(node, body).await,
-            _ => Err(Refusal::missing("the web UI has no such query")),
+            _ => Err(Rejection::missing("the web UI has no such query")),
         }
     }
 }

@@ -11,7 +11,7 @@ use super::filter::Filter;
 use super::scan::{Cursor, Direction, Scan};
 use super::{fan_out, topics};
 use crate::http::fields::invalid;
-use crate::http::{Answer, Fields, Refusal, User};
+use crate::http::{Fields, HttpResult, Rejection, User};
 use crate::node::Node;
 use crate::server::admin_client::ask_within;
 use crate::server::admin_client::offsets::{self, OffsetSpec};
@@ -40,8 +40,8 @@ const TEXT_BYTES_MAX: usize = 1000;
 const FETCH_BYTES: usize = 8 << 20;
 const PARTITION_BYTES: i32 = 2 << 20;
 const IN_LIST: Truncation = Truncation { field: Extent::Start(1 << 10), headers_max: 20 };
-const WHOLE_FIELD_BYTES_MAX: usize = 16 << 20;
-const WHOLE_HEADERS_MAX: usize = 1000;
+const COMPLETE_FIELD_BYTES_MAX: usize = 16 << 20;
+const COMPLETE_HEADERS_MAX: usize = 1000;
 /// A query's time includes the wait for its allowance, but it gets at least this fraction of it for reading.
 const READING_TIME_DIVISOR: u32 = 5;
 
@@ -56,12 +56,12 @@ enum Start {
     Cursor(Offsets, Direction),
 }
 
-fn whole(value: &Value) -> Option<i64> {
+fn non_negative(value: &Value) -> Option<i64> {
     value.as_i64().filter(|number| *number >= 0)
 }
 
 fn parse_offsets(value: &Value) -> Option<Offsets> {
-    value.as_object()?.iter().map(|(index, offset)| index.parse::<i32>().ok().zip(whole(offset))).collect()
+    value.as_object()?.iter().map(|(index, offset)| index.parse::<i32>().ok().zip(non_negative(offset))).collect()
 }
 
 fn parse_start(value: &Value) -> Option<Start> {
@@ -69,8 +69,8 @@ fn parse_start(value: &Value) -> Option<Start> {
         Some("earliest") => Some(Start::Earliest),
         Some("latest") => Some(Start::Latest),
         _ => match value.as_object().filter(|it| it.len() == 1)?.iter().next()? {
-            (kind, offset) if kind == "offset" => whole(offset).map(Start::Offset),
-            (kind, time) if kind == "time" => whole(time).map(Start::Time),
+            (kind, offset) if kind == "offset" => non_negative(offset).map(Start::Offset),
+            (kind, time) if kind == "time" => non_negative(time).map(Start::Time),
             (kind, all) if kind == "cursor" => parse_offsets(all).map(|all| Start::Cursor(all, Direction::Newer)),
             (kind, all) if kind == "before" => parse_offsets(all).map(|all| Start::Cursor(all, Direction::Older)),
             _ => None,
@@ -79,27 +79,28 @@ fn parse_start(value: &Value) -> Option<Start> {
 }
 
 /// Reads the search or the filter.
-fn short_text<'a>(fields: &'a Fields, name: &str) -> Answer<Option<&'a str>> {
+fn short_text<'a>(fields: &'a Fields, name: &str) -> HttpResult<Option<&'a str>> {
     let allowed = format!("a text of at most {TEXT_BYTES_MAX} bytes");
     let text = fields.read(name, |value| value.as_str().filter(|text| text.len() <= TEXT_BYTES_MAX), &allowed)?;
     Ok(text.filter(|text| !text.is_empty()))
 }
 
-fn parse_search(text: &str) -> Answer<Regex> {
+fn parse_search(text: &str) -> HttpResult<Regex> {
     let pattern = RegexBuilder::new(&regex::escape(text)).case_insensitive(true).build();
     pattern.map_err(|_| invalid("search", &text.into(), "a shorter text"))
 }
 
 /// Returns what a query shows of records when it has neither a search nor a filter.
 pub fn content(node: &Arc<Node>, topic: &TopicImage, need: Need, allowance: Allowance) -> Content {
-    let field = Extent::Whole(WHOLE_FIELD_BYTES_MAX.min(allowance.shown_bytes_max()));
-    let truncation = if need == Need::Whole { Truncation { field, headers_max: WHOLE_HEADERS_MAX } } else { IN_LIST };
+    let field = Extent::Complete(COMPLETE_FIELD_BYTES_MAX.min(allowance.shown_bytes_max()));
+    let truncation =
+        if need == Need::Complete { Truncation { field, headers_max: COMPLETE_HEADERS_MAX } } else { IN_LIST };
     let decoder = Decoder::start(node, &topic.name, allowance.schema_bytes_max());
     Content { search: None, filter: None, exact: None, truncation, decoder }
 }
 
 /// Waits for the allowance. Also returns how long the query may then read.
-async fn admit(node: &Node, lease: &mut Lease<'_>, need: Need) -> Answer<(Allowance, Duration)> {
+async fn admit(node: &Node, lease: &mut Lease<'_>, need: Need) -> HttpResult<(Allowance, Duration)> {
     let arrived = Instant::now();
     let allowance = lease.take(need).await?;
     let time = node.config.waits.records_query;
@@ -110,17 +111,17 @@ pub fn failure(topic: &TopicImage, scan: &Scan) -> Option<String> {
     scan.failure.as_ref().map(|(index, why)| format!("{}-{index} cannot be read: {why}", topic.name))
 }
 
-pub async fn list(node: &Arc<Node>, user: &User, body: Value, lease: &mut Lease<'_>) -> Answer {
+pub async fn list(node: &Arc<Node>, user: &User, body: Value, lease: &mut Lease<'_>) -> HttpResult {
     let fields = Fields::parse(body, &["topic", "partition", "from", "until", "search", "filter", "limit", "whole"])?;
     let topic = topics::find(node, user, &fields, Operation::Read)?;
     let allowed = r#""earliest", "latest", {"offset":N}, {"time":MS}, {"cursor":{…}} or {"before":{…}}"#;
     let from = fields.read("from", parse_start, allowed)?.unwrap_or(Start::Earliest);
     let until = fields.read("until", parse_offsets, "an object with an offset for each partition")?;
     let limit = fields.number("limit", 1..=RECORDS_MAX)?.unwrap_or(50) as usize;
-    let is_whole = fields.flag("whole")?;
+    let is_complete = fields.flag("whole")?;
     let search = short_text(&fields, "search")?.map(parse_search).transpose()?;
     let filter = short_text(&fields, "filter")?.map(Filter::parse).transpose();
-    let filter = filter.map_err(|error| Refusal::bad(error.to_string()))?;
+    let filter = filter.map_err(|error| Rejection::bad(error.to_string()))?;
     let indexes = indexes(&topic, fields.index("partition")?)?;
     let begun = cursors(node, &topic, &indexes, &from, until.as_ref()).await;
     let (known, direction) = match from {
@@ -128,13 +129,13 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value, lease: &mut Lease<
         Start::Latest => (Offsets::new(), Direction::Older),
         _ => (Offsets::new(), Direction::Newer),
     };
-    let need = if is_whole { Need::Whole } else { Need::List };
+    let need = if is_complete { Need::Complete } else { Need::List };
     let (allowance, time_max) = admit(node, lease, need).await?;
     let content = Content { search, filter, ..content(node, &topic, need, allowance) };
     let scan = Scan::new(begun.clone(), direction, content, limit, allowance);
     let mut scan = read(node, &topic, scan, time_max, lease).await?;
-    if scan.content.decoder.has_failed && (is_whole || !scan.content.selects_all()) {
-        return Err(Refusal::unavailable("the schema registry does not respond, so the records cannot be decoded"));
+    if scan.content.decoder.has_failed && (is_complete || !scan.content.selects_all()) {
+        return Err(Rejection::unavailable("the schema registry does not respond, so the records cannot be decoded"));
     }
     let records = scan.finish();
 
@@ -161,28 +162,28 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value, lease: &mut Lease<
     Ok(page)
 }
 
-pub async fn one(node: &Arc<Node>, user: &User, body: Value, lease: &mut Lease<'_>) -> Answer {
+pub async fn one(node: &Arc<Node>, user: &User, body: Value, lease: &mut Lease<'_>) -> HttpResult {
     let fields = Fields::parse(body, &["topic", "partition", "offset"])?;
     let topic = topics::find(node, user, &fields, Operation::Read)?;
     let index = fields.required_index("partition")?;
     let offset = fields.required_number("offset", 0..=i64::MAX)?;
     let cursors = cursors(node, &topic, &indexes(&topic, Some(index))?, &Start::Offset(offset), None).await;
-    let (allowance, time_max) = admit(node, lease, Need::Whole).await?;
-    let scan = Scan::new(cursors, Direction::Newer, content(node, &topic, Need::Whole, allowance), 1, allowance);
+    let (allowance, time_max) = admit(node, lease, Need::Complete).await?;
+    let scan = Scan::new(cursors, Direction::Newer, content(node, &topic, Need::Complete, allowance), 1, allowance);
     let mut scan = read(node, &topic, scan, time_max, lease).await?;
     if scan.cursors.get(&index).is_none_or(|it| it.has_failed) {
         let why = failure(&topic, &scan).unwrap_or_else(|| format!("{}-{index} cannot be read", topic.name));
-        return Err(Refusal::unavailable(why));
+        return Err(Rejection::unavailable(why));
     }
     let found = scan.finish().pop().filter(|record| record["offset"] == offset);
-    found.ok_or_else(|| Refusal::missing(format!("{}-{index} has no record at offset {offset}", topic.name)))
+    found.ok_or_else(|| Rejection::missing(format!("{}-{index} has no record at offset {offset}", topic.name)))
 }
 
-fn indexes(topic: &TopicImage, wanted: Option<i32>) -> Answer<Vec<i32>> {
+fn indexes(topic: &TopicImage, wanted: Option<i32>) -> HttpResult<Vec<i32>> {
     match wanted {
         None => Ok(topic.partitions.keys().copied().collect()),
         Some(index) if topic.partition(index).is_some() => Ok(vec![index]),
-        Some(index) => Err(Refusal::missing(format!("{} has no partition {index}", topic.name))),
+        Some(index) => Err(Rejection::missing(format!("{} has no partition {index}", topic.name))),
     }
 }
 
@@ -222,7 +223,7 @@ pub async fn read(
     mut scan: Scan,
     time_max: Duration,
     lease: &Lease<'_>,
-) -> Answer<Scan> {
+) -> HttpResult<Scan> {
     let time = if scan.content.selects_all() { time_max } else { SEARCH_TIME };
     let begun = Instant::now();
     let mut moved = begun;
@@ -249,7 +250,7 @@ pub async fn read(
             let has_moved = scan.consume(&wanted, fetched, time, begun + time_max);
             (scan, wanted, has_moved)
         });
-        let (scanned, wanted, has_moved) = scanning.await.map_err(|_| Refusal::stopping())?;
+        let (scanned, wanted, has_moved) = scanning.await.map_err(|_| Rejection::stopping())?;
         scan = scanned;
         if has_moved {
             moved = Instant::now();

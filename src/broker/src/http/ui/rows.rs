@@ -1,6 +1,6 @@
 //! Searching, sorting and paging of the UI's lists, and what a user may see of them.
 
-use crate::http::{Answer, Fields, User};
+use crate::http::{Fields, HttpResult, User};
 use ottla_metadata::acl::{Operation, Resource};
 use serde_json::{Value, json};
 use std::cmp::Ordering;
@@ -18,7 +18,7 @@ pub struct Rows {
 impl Rows {
     pub const FIELDS: [&str; 4] = ["search", "sort", "skip", "limit"];
 
-    pub fn parse(fields: &Fields) -> Answer<Rows> {
+    pub fn parse(fields: &Fields) -> HttpResult<Rows> {
         Ok(Rows {
             search: fields.name("search")?.unwrap_or_default().to_lowercase(),
             sort: fields.name("sort")?.unwrap_or_default().to_owned(),

@@ -329,8 +329,8 @@ impl Scan {
                 let rank = cursor.reach(stored.timestamp);
                 cursor.at = stored.offset + 1;
                 let is_last = cursor.at == before.end;
-                let is_refused = is_selected && !self.offer(rank, stored)?;
-                Ok(if is_last || is_refused || timer.is_over() { Break(()) } else { Continue(()) })
+                let is_rejected = is_selected && !self.offer(rank, stored)?;
+                Ok(if is_last || is_rejected || timer.is_over() { Break(()) } else { Continue(()) })
             })?;
             if flow.is_break() || unscanned > 0 {
                 return Ok(true);

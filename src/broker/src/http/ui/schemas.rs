@@ -1,7 +1,7 @@
 //! The UI's queries about schemas. As at the registry's port, every user may read schemas.
 
 use super::rows::Rows;
-use crate::http::{Answer, Fields, Refusal};
+use crate::http::{Fields, HttpResult, Rejection};
 use crate::node::Node;
 use crate::server::schema_registry::calls;
 use crate::time;
@@ -11,24 +11,24 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-pub async fn ask(node: &Arc<Node>, target: String) -> Answer<Reply> {
+pub async fn ask(node: &Arc<Node>, target: String) -> HttpResult<Reply> {
     let call = Call::get(target);
-    let reply = time::timeout(node.config.waits.schema_lookup, calls::answer(node, &call, None)).await;
-    reply.map_err(|_| Refusal::unavailable("the leader of _schemas does not respond"))
+    let reply = time::timeout(node.config.waits.schema_lookup, calls::respond(node, &call, None)).await;
+    reply.map_err(|_| Rejection::unavailable("the leader of _schemas does not respond"))
 }
 
-async fn get(node: &Arc<Node>, target: String) -> Answer {
+async fn get(node: &Arc<Node>, target: String) -> HttpResult {
     let reply = ask(node, target).await?;
-    let answer = reply.json();
+    let response = reply.json();
     if reply.status == 200 {
-        return Ok(answer);
+        return Ok(response);
     }
     let status = StatusCode::from_u16(reply.status).unwrap_or(StatusCode::SERVICE_UNAVAILABLE);
-    Err(Refusal::new(status, answer["message"].as_str().unwrap_or_default()))
+    Err(Rejection::new(status, response["message"].as_str().unwrap_or_default()))
 }
 
 /// Describes a version, or the latest, with the subject's version numbers and compatibility level.
-async fn describe_version(node: &Arc<Node>, subject: &str, version: Option<i64>) -> Answer {
+async fn describe_version(node: &Arc<Node>, subject: &str, version: Option<i64>) -> HttpResult {
     let name = utf8_percent_encode(subject, NON_ALPHANUMERIC).to_string();
     let version = version.unwrap_or(-1);
     let target = format!("/subjects/{name}/versions/{version}?deleted={}&referenceFormat=qualified", version > 0);
@@ -38,7 +38,7 @@ async fn describe_version(node: &Arc<Node>, subject: &str, version: Option<i64>)
     let name = utf8_percent_encode(&subject, NON_ALPHANUMERIC).to_string();
     let versions = match get(node, format!("/subjects/{name}/versions")).await {
         // All versions of the subject are soft-deleted.
-        Err(refusal) if refusal.status.is_client_error() => json!([]),
+        Err(rejection) if rejection.status.is_client_error() => json!([]),
         versions => versions?,
     };
     let mut target = format!("/config/{name}?defaultToGlobal=true");
@@ -51,7 +51,7 @@ async fn describe_version(node: &Arc<Node>, subject: &str, version: Option<i64>)
     }))
 }
 
-pub async fn list(node: &Arc<Node>, body: Value) -> Answer {
+pub async fn list(node: &Arc<Node>, body: Value) -> HttpResult {
     let rows = Rows::parse(&Fields::parse(body, &Rows::FIELDS)?)?;
     let subjects = get(node, "/subjects".to_owned()).await?;
     let names = subjects.as_array().into_iter().flatten().filter_map(Value::as_str);
@@ -64,14 +64,14 @@ pub async fn list(node: &Arc<Node>, body: Value) -> Answer {
                 "compatibility": it["compatibility"],
             })),
             // The subject has been deleted meanwhile.
-            Err(refusal) if refusal.status.is_client_error() => {}
-            Err(refusal) => return Err(refusal),
+            Err(rejection) if rejection.status.is_client_error() => {}
+            Err(rejection) => return Err(rejection),
         }
     }
     Ok(json!({ "total": all.len(), "subjects": rows.page(shown) }))
 }
 
-pub async fn describe(node: &Arc<Node>, body: Value) -> Answer {
+pub async fn describe(node: &Arc<Node>, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &["subject", "version", "id", "context"])?;
     let Some(id) = fields.index("id")? else {
         let subject = fields.required_name("subject")?;

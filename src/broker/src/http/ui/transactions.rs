@@ -2,7 +2,7 @@
 
 use super::fan_out::{self, Missing};
 use super::rows::{Rows, visible_partitions};
-use crate::http::{Answer, Fields, User};
+use crate::http::{Fields, HttpResult, User};
 use crate::node::Node;
 use crate::server::admin_client::{alive_brokers, ask_each};
 use ottla_base::errors::KafkaError;
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> Answer {
+pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     let rows = Rows::parse(&Fields::parse(body, &Rows::FIELDS)?)?;
     let (mut all, missing) = ids(node, ListTransactionsRequest::default()).await;
     all.retain(|id| rows.matches(id) && user.may(Operation::Describe, Resource::TransactionalId(id)));

@@ -80,11 +80,11 @@ where
         let node = Arc::clone(node);
         asked.spawn(boxed(async move { ask(&node, broker, &request, version).await }));
     }
-    let mut answers = Vec::new();
-    while let Some(answer) = asked.join_next().await {
-        answers.push(answer.unwrap_or(Err(KafkaError::UnknownServerError)));
+    let mut responses = Vec::new();
+    while let Some(response) = asked.join_next().await {
+        responses.push(response.unwrap_or(Err(KafkaError::UnknownServerError)));
     }
-    answers
+    responses
 }
 
 pub fn alive_brokers(node: &Node) -> Vec<i32> {

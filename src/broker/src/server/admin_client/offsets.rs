@@ -57,10 +57,10 @@ pub async fn of_partitions(
     let request = |topics| ListOffsetsRequest { replica_id, isolation_level, topics, ..Default::default() };
     let requests: Vec<_> = by_leader.into_iter().map(|(leader, topics)| (leader, request(topics))).collect();
     let mut found = BTreeMap::new();
-    for topic in ask_each(node, requests, 7).await.into_iter().flatten().flat_map(|answer| answer.topics) {
+    for topic in ask_each(node, requests, 7).await.into_iter().flatten().flat_map(|response| response.topics) {
         let name = Arc::<str>::from(&*topic.name);
-        let answered = topic.partitions.iter().filter(|it| it.error_code == 0);
-        found.extend(answered.map(|it| ((Arc::clone(&name), it.partition_index), it.offset)));
+        let results = topic.partitions.iter().filter(|it| it.error_code == 0);
+        found.extend(results.map(|it| ((Arc::clone(&name), it.partition_index), it.offset)));
     }
     found
 }
@@ -86,8 +86,8 @@ pub async fn groups(node: &Arc<Node>, brokers: Vec<i32>) -> (Vec<Group>, Result<
     let mut groups = Vec::new();
     let mut is_complete = Ok(());
     let requests: Vec<_> = brokers.into_iter().map(|id| (id, ListGroupsRequest::default())).collect();
-    for answer in ask_each(node, requests, 5).await {
-        let listed = answer.and_then(|answer| checked(answer.error_code).map(|()| answer.groups));
+    for response in ask_each(node, requests, 5).await {
+        let listed = response.and_then(|response| checked(response.error_code).map(|()| response.groups));
         groups.extend(listed.inspect_err(|error| is_complete = Err(*error)).into_iter().flatten().map(|it| Group {
             coordinator: node.groups.leader_for(&it.group_id, &image).unwrap_or(-1),
             name: it.group_id.to_string(),
@@ -132,7 +132,7 @@ pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, V
             found.insert(group.to_owned(), known);
         }
     };
-    for group in ask_each(node, plain, 8).await.into_iter().flatten().flat_map(|answer| answer.groups) {
+    for group in ask_each(node, plain, 8).await.into_iter().flatten().flat_map(|response| response.groups) {
         let positions = group.topics.iter().flat_map(|topic| {
             let name = Arc::<str>::from(&*topic.name);
             topic.partitions.iter().map(move |it| {
@@ -143,7 +143,7 @@ pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, V
         });
         add(&group.group_id, group.error_code, positions.collect());
     }
-    for group in ask_each(node, shared, 1).await.into_iter().flatten().flat_map(|answer| answer.groups) {
+    for group in ask_each(node, shared, 1).await.into_iter().flatten().flat_map(|response| response.groups) {
         let positions = group.topics.iter().flat_map(|topic| {
             let name = Arc::<str>::from(&*topic.topic_name);
             topic.partitions.iter().map(move |it| {

@@ -37,7 +37,7 @@ pub fn set(line: &CommandLine, words: &[&str]) -> Result<ExitCode, Error> {
             continue;
         };
         let value = translate(name, value)?;
-        if let Some(key) = broker.dynamic_key(property) {
+        if let Some(key) = broker.dynamic_setting(property) {
             changes.push((if value.is_empty() { OpType::Delete } else { OpType::Set }, key, value));
             expected.extend((!value.is_empty()).then_some((name, property)));
         } else if broker.value(property) == value {
@@ -101,7 +101,7 @@ impl Broker {
     }
 
     /// Returns the dynamic setting that changes `property`, if there is one.
-    fn dynamic_key(&self, property: &'static str) -> Option<&'static str> {
+    fn dynamic_setting(&self, property: &'static str) -> Option<&'static str> {
         if property == keys::AUTO_CREATE_TOPICS_ENABLE.name {
             let is_redpanda = self.value(keys::CONTROLLER_LISTENER_NAMES.name) == redpanda::CONTROLLER_LISTENER;
             return is_redpanda.then_some(redpanda::AUTO_CREATE_TOPICS);

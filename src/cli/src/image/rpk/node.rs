@@ -8,7 +8,7 @@ use super::command_line::CommandLine;
 use super::error::Error;
 use super::security;
 use super::settings::Settings;
-use ottla_base::config::layers::environment_key;
+use ottla_base::config::layers::environment_setting;
 
 const CONTROLLER: &str = ottla_broker::node::redpanda::CONTROLLER_LISTENER;
 const FLAGS: &str = "--kafka-addr --advertise-kafka-addr --schema-registry-addr --rpc-addr --advertise-rpc-addr \
@@ -178,7 +178,7 @@ impl Node {
             ("share.coordinator.state.topic.min.isr", min_isr),
         ] {
             // An override would take precedence over the user's variable.
-            if !environment.iter().any(|(name, _)| environment_key(name).is_some_and(|key| key == property)) {
+            if !environment.iter().any(|(name, _)| environment_setting(name).is_some_and(|key| key == property)) {
                 self.set(property, value);
             }
         }

@@ -137,7 +137,7 @@ impl RaftNode {
         self.entry_log.write()?;
         self.entry_log.sync()?;
         let own = Marker { vote, joining: self.joining, ..self.raw.store().marker().clone() };
-        let marker = inheritance::marker_behind(snapshot, received.id, own);
+        let marker = inheritance::marker_after(snapshot, received.id, own);
         inheritance::begin(&*self.storage, &self.dir, snapshot)?;
         inheritance::finish(&*self.storage, &self.dir, (&mut *self.log, &mut self.entry_log), &received, &marker, now)?;
 

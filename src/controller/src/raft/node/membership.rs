@@ -149,7 +149,7 @@ impl RaftNode {
     }
 
     /// Whether a voter has responded to this leader recently.
-    pub fn answers(&self, voter: &Voter, now: Now) -> bool {
+    pub fn is_responsive(&self, voter: &Voter, now: Now) -> bool {
         let replica = self.replicas.get(&self.raft_id_of(voter.id, voter.directory_id));
         let silence_ms_max = HEARTBEATS_MAX * self.params.heartbeat_ms;
         let is_recent = |replica: &ReplicaState| now.mono_ms.saturating_sub(replica.heard_ms) <= silence_ms_max;

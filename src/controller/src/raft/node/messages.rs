@@ -71,7 +71,7 @@ impl RaftNode {
             let end = self.raw.raft.prs().get(from).and_then(|progress| self.end_offset_at(progress.matched));
             let leader_end = self.proposed_end;
             if let Some(replica) = self.replicas.get_mut(&from) {
-                replica.answered(end, leader_end, now);
+                replica.on_response(end, leader_end, now);
             }
         }
         if is_joining && self.is_leader() {

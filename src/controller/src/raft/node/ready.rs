@@ -224,7 +224,7 @@ impl RaftNode {
         if store.is_snapshot_under_way() && !self.entry_log.is_large(SNAPSHOT_HOLD_FACTOR.saturating_mul(bytes_max)) {
             return Ok(());
         }
-        let Some(marker) = store.marker_to_cut_at(self.applied, bytes_max / 2) else { return Ok(()) };
+        let Some(marker) = store.marker_to_truncate_at(self.applied, bytes_max / 2) else { return Ok(()) };
         let marker = Marker { joining: self.joining, ..marker };
         if !self.has(Bug::LogNotFlushed) {
             self.log.flush(now)?;

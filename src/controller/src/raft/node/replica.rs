@@ -50,7 +50,7 @@ impl ReplicaState {
 
     /// Records a response. `end` is the node's log end offset, if known, and `leader_end` the leader's
     /// (`updateFollowerState`).
-    pub fn answered(&mut self, end: Option<i64>, leader_end: i64, now: Now) {
+    pub fn on_response(&mut self, end: Option<i64>, leader_end: i64, now: Now) {
         if let Some(end) = end {
             if end >= leader_end {
                 self.last_caught_up_ms = self.last_caught_up_ms.max(now.wall_ms);
@@ -72,15 +72,15 @@ mod tests {
     fn replica_at_the_leaders_previous_end_was_caught_up_at_its_previous_response() {
         let at = |wall_ms| Now { mono_ms: 0, wall_ms, ahead_ms: 0 };
         let mut replica = ReplicaState::new(Uuid::nil(), 0, at(0));
-        replica.answered(Some(5), 10, at(100));
+        replica.on_response(Some(5), 10, at(100));
         assert_eq!((replica.last_fetch_ms, replica.last_caught_up_ms), (100, -1));
-        replica.answered(Some(9), 20, at(200));
+        replica.on_response(Some(9), 20, at(200));
         assert_eq!(replica.last_caught_up_ms, -1);
-        replica.answered(Some(20), 30, at(300));
+        replica.on_response(Some(20), 30, at(300));
         assert_eq!(replica.last_caught_up_ms, 200);
-        replica.answered(None, 30, at(400));
+        replica.on_response(None, 30, at(400));
         assert_eq!((replica.last_fetch_ms, replica.last_caught_up_ms, replica.log_end_offset), (400, 200, 20));
-        replica.answered(Some(30), 30, at(500));
+        replica.on_response(Some(30), 30, at(500));
         assert_eq!(replica.last_caught_up_ms, 500);
     }
 }

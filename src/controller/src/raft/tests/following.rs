@@ -19,7 +19,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 const DIR: &str = "/data";
-const LIMITS: Limits = Limits { answer_ms: 2_000, deposed_ms: 5_000 };
+const LIMITS: Limits = Limits { response_ms: 2_000, deposed_ms: 5_000 };
 
 fn at(mono_ms: u64) -> Now {
     Now { mono_ms, wall_ms: 1_700_000_000_000 + mono_ms as i64, ahead_ms: 0 }
@@ -103,7 +103,7 @@ fn follow_up_to(broker: &mut Following, leader_log: &ServedLog, committed: i64, 
         if let Ok(ObserverFetchResult::Records { high_watermark, .. }) = &mut content {
             *high_watermark = committed;
         }
-        broker.answered(
+        broker.on_response(
             FetchedMetadata { leader: (leader, leader_log.epoch), address: Some(address(leader)), content },
             now,
         )?;
@@ -311,7 +311,7 @@ fn static_voter_is_contacted_at_its_configured_and_then_its_advertised_address()
     let advertised = ("elsewhere".to_owned(), 1);
     for expected in [address(2), advertised.clone(), address(2)] {
         let (address, content) = (Some(advertised.clone()), Err(KafkaError::NotLeaderOrFollower));
-        broker.answered(FetchedMetadata { leader: (2, 3), address, content }, at(0)).unwrap();
+        broker.on_response(FetchedMetadata { leader: (2, 3), address, content }, at(0)).unwrap();
         assert_eq!(broker.leader().address, Some(expected));
         broker.failed(at(0));
     }
@@ -326,7 +326,7 @@ fn corrupt_batches_and_batches_of_a_later_epoch_are_refetched() {
     for records in [torn.into(), vec![0; 100].into(), batch(4)] {
         let mut broker = following(&SimStorage::new());
         let content = Ok(ObserverFetchResult::Records { records, high_watermark: 0 });
-        broker.answered(FetchedMetadata { leader: (2, 3), address: None, content }, at(0)).unwrap();
+        broker.on_response(FetchedMetadata { leader: (2, 3), address: None, content }, at(0)).unwrap();
         assert_eq!(end_of(&mut broker), 0);
         follow(&mut broker, &leader, 100).unwrap();
         assert_eq!(end_of(&mut broker), leader.log.log_end_offset);
@@ -338,8 +338,8 @@ fn persistent_corruption_stops_the_broker() {
     let mut broker = following(&SimStorage::new());
     let mut respond = |ms| {
         let content = Ok(ObserverFetchResult::Records { records: vec![0; 100].into(), high_watermark: 0 });
-        broker.answered(FetchedMetadata { leader: (2, 3), address: None, content }, at(ms))
+        broker.on_response(FetchedMetadata { leader: (2, 3), address: None, content }, at(ms))
     };
     assert!(respond(0).is_ok() && respond(LIMITS.deposed_ms).is_ok());
-    assert!(matches!(respond(LIMITS.deposed_ms + 1), Err(ObserverError::Damaged { controller: 2, offset: 0 })));
+    assert!(matches!(respond(LIMITS.deposed_ms + 1), Err(ObserverError::Corrupt { controller: 2, offset: 0 })));
 }

@@ -73,7 +73,7 @@ struct World {
     is_network_down: bool,
     /// Whether a machine whose disk stops loses power or is only killed. `None` chooses at random.
     is_power_failure: Option<bool>,
-    answered: usize,
+    acknowledged: usize,
     seen: BTreeSet<&'static str>,
 }
 
@@ -105,7 +105,7 @@ impl World {
             reading_steps: 0,
             is_network_down: false,
             is_power_failure: None,
-            answered: 0,
+            acknowledged: 0,
             seen: BTreeSet::new(),
         }
     }
@@ -232,7 +232,7 @@ impl World {
         outputs.image.iter().for_each(|(image, _)| self.history.show(image));
         for completed in outputs.completed.iter().filter(|completed| completed.result.is_ok()) {
             assert!(ids_of(core.image()).contains(&(completed.token as i32)));
-            self.answered += 1;
+            self.acknowledged += 1;
         }
         if outputs.is_replaced {
             self.seen.insert(match (was_inheriting, core.node().is_inheriting()) {
@@ -296,7 +296,7 @@ impl World {
 
     /// Runs until the quorum has completed a request, and every voter has all that was committed before.
     fn heal(&mut self) {
-        let (answered, deadline, known) = (self.answered, self.step + HEALING_STEPS_MAX, self.history.clone());
+        let (acknowledged, deadline, known) = (self.acknowledged, self.step + HEALING_STEPS_MAX, self.history.clone());
         let mut end = i64::MAX;
         loop {
             self.step();
@@ -305,7 +305,7 @@ impl World {
                 node.filter(|node| !node.is_inheriting()).map_or(-1, |node| node.log().end_offset())
             });
             let ends: Vec<i64> = ends.collect();
-            if self.answered > answered {
+            if self.acknowledged > acknowledged {
                 end = end.min(*ends.iter().max().unwrap());
             }
             if ends.iter().all(|own| *own >= end) {
@@ -495,7 +495,7 @@ fn majority_takes_over_from_kafka_but_a_single_voter_publishes_nothing() {
         world.step = 200;
         world.start(second).unwrap();
         (0..200).for_each(|_| world.step());
-        assert!(world.answered > 0);
+        assert!(world.acknowledged > 0);
         before.history.assert_is_in(world.machines[first].core.as_ref().unwrap().image());
     }
 }
@@ -535,9 +535,9 @@ fn voter_that_followed_while_running_kafka_elects_a_candidate_with_a_longer_log(
     world.machines[leader] = Machine::default();
     world.start(0).unwrap();
     (0..20).for_each(|_| world.step());
-    let (answered, known) = (world.answered, world.history.clone());
+    let (acknowledged, known) = (world.acknowledged, world.history.clone());
     (0..400).for_each(|_| world.step());
-    assert!(world.answered > answered);
+    assert!(world.acknowledged > acknowledged);
     known.assert_is_in(world.machines[0].core.as_ref().unwrap().image());
 }
 

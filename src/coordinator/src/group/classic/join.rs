@@ -41,7 +41,7 @@ pub struct StaticMemberWrite {
 }
 
 impl Join {
-    fn refuse(&self, error: KafkaError, member_id: &str, env: &mut Env<'_, '_>) {
+    fn reject(&self, error: KafkaError, member_id: &str, env: &mut Env<'_, '_>) {
         env.reply_join(self.token, JoinGroupResponse::error(error, member_id));
     }
 
@@ -60,10 +60,10 @@ impl ClassicGroup {
         if !self.accepts_joining_member(member_id, env) {
             self.fail_parked_join(member_id, env);
             self.remove(member_id);
-            return join.refuse(KafkaError::GroupMaxSizeReached, UNKNOWN_MEMBER_ID, env);
+            return join.reject(KafkaError::GroupMaxSizeReached, UNKNOWN_MEMBER_ID, env);
         }
         if !self.supports_protocols(&join.request.protocol_type, &join.request.protocols) {
-            return join.refuse(KafkaError::InconsistentGroupProtocol, member_id, env);
+            return join.reject(KafkaError::InconsistentGroupProtocol, member_id, env);
         }
         let before = self.known_member(&join.request).map(|member| member.memory.clone()).unwrap_or_default();
         match env.config.memory.try_hold(bytes_of_member(&join.request.protocols), &before) {
@@ -77,7 +77,7 @@ impl ClassicGroup {
                     env.config.memory.used(),
                     env.config.memory.limit()
                 );
-                return join.refuse(KafkaError::GroupMaxSizeReached, member_id, env);
+                return join.reject(KafkaError::GroupMaxSizeReached, member_id, env);
             }
         }
         match (join.request.member_id.as_str(), &join.request.group_instance_id) {
@@ -148,7 +148,7 @@ impl ClassicGroup {
             return self.add_member(join, new_id, env);
         }
         if self.pending_join_members.len() >= env.config.max_pending_members {
-            return join.refuse(KafkaError::GroupMaxSizeReached, UNKNOWN_MEMBER_ID, env);
+            return join.reject(KafkaError::GroupMaxSizeReached, UNKNOWN_MEMBER_ID, env);
         }
         tracing::info!(
             "Dynamic member with unknown member id joins group {} in {} state. Created a new member id {new_id} and \
@@ -158,7 +158,7 @@ impl ClassicGroup {
         );
         let timeout_ms = join.request.session_timeout_ms.max(0).unsigned_abs().into();
         self.schedule_heartbeat(&new_id, timeout_ms, env.cx);
-        join.refuse(KafkaError::MemberIdRequired, &new_id, env);
+        join.reject(KafkaError::MemberIdRequired, &new_id, env);
         self.pending_join_members.insert(new_id);
     }
 
@@ -167,7 +167,7 @@ impl ClassicGroup {
         if self.pending_join_members.contains(&member_id) {
             if join.request.group_instance_id.is_some() {
                 // A pending member is never static; Kafka fails on its own assertion here.
-                return join.refuse(KafkaError::UnknownServerError, UNKNOWN_MEMBER_ID, env);
+                return join.reject(KafkaError::UnknownServerError, UNKNOWN_MEMBER_ID, env);
             }
             tracing::info!(
                 "Pending dynamic member with id {member_id} joins group {} in {} state. Adding to the group now.",
@@ -177,7 +177,7 @@ impl ClassicGroup {
             return self.add_member(join, member_id, env);
         }
         if let Err(error) = self.validate_member(&member_id, join.request.group_instance_id.as_deref()) {
-            return join.refuse(error, &member_id, env);
+            return join.reject(error, &member_id, env);
         }
         let unchanged = self.members.get(&member_id).is_some_and(|member| member.protocols == join.request.protocols);
         match self.state {
@@ -209,7 +209,7 @@ impl ClassicGroup {
                 );
                 self.rejoin(join, &member_id, &reason, env);
             }
-            ClassicGroupState::Empty => join.refuse(KafkaError::UnknownMemberId, &member_id, env),
+            ClassicGroupState::Empty => join.reject(KafkaError::UnknownMemberId, &member_id, env),
         }
     }
 
@@ -371,7 +371,7 @@ impl ClassicGroup {
                 };
                 // Roll back only if the log rejected the record. A write that timed out may still commit, and the log
                 // then contains the new id.
-                if let WriteFailure::Refused(_) = failure {
+                if let WriteFailure::Rejected(_) = failure {
                     let old = write.old;
                     let old_id = old.member_id.clone();
                     self.update_member(

@@ -56,7 +56,7 @@ impl ClassicGroup {
 
     /// Cancels the group's timers and fails its waiting joins, after the log has rejected the record that would have
     /// created the group.
-    pub(crate) fn on_refused(&self, error: KafkaError, cx: &mut GroupCx<'_>) {
+    pub(crate) fn on_rejected(&self, error: KafkaError, cx: &mut GroupCx<'_>) {
         for timer in self.timer_keys() {
             cx.timers.cancel(&timer);
         }

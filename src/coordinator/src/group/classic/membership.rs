@@ -30,13 +30,13 @@ pub struct SyncWrite {
 impl ClassicGroup {
     /// Handles a SyncGroup. The response is sent immediately or when the leader's assignment is recorded.
     pub(crate) fn sync(&mut self, token: RequestToken, request: SyncGroupRequest, env: &mut Env<'_, '_>) {
-        let refused = match self.validate_sync(&request) {
+        let rejected = match self.validate_sync(&request) {
             Err(error) => Some(error),
             Ok(()) if self.state == ClassicGroupState::PreparingRebalance => Some(KafkaError::RebalanceInProgress),
             Ok(()) if self.state == ClassicGroupState::Empty => Some(KafkaError::UnknownMemberId),
             Ok(()) => None,
         };
-        if let Some(error) = refused {
+        if let Some(error) = rejected {
             return env.reply_sync(token, SyncGroupResponse::error(error));
         }
         let member_id = request.member_id.as_str();
@@ -100,7 +100,7 @@ impl ClassicGroup {
         if !has_memory {
             // An assignment that exceeds the memory limit fails with the same error as a record that is too large for
             // the log.
-            return self.on_assignment_written(write, Err(WriteFailure::Refused(KafkaError::RecordListTooLarge)), env);
+            return self.on_assignment_written(write, Err(WriteFailure::Rejected(KafkaError::RecordListTooLarge)), env);
         }
         let record = self.to_record(|member| write.assignment.get(&*member.member_id).cloned().unwrap_or_default());
         env.cx.write(vec![record], Replay::No, Some(AppendCompletion::Sync(write)));

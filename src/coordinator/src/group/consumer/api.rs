@@ -26,7 +26,7 @@ pub struct Heartbeat {
 
 impl Heartbeat {
     /// The error for a request that is invalid whatever groups exist.
-    pub(crate) fn refusal(&self, api_version: i16, config: &ConsumerConfig) -> Option<ApiError> {
+    pub(crate) fn rejection(&self, api_version: i16, config: &ConsumerConfig) -> Option<ApiError> {
         let epoch = self.member_epoch;
         let joins = self.member_epoch == 0;
         let needs_id = api_version >= 1 || epoch > 0 || epoch == LEAVE_GROUP_MEMBER_EPOCH;

@@ -360,7 +360,8 @@ impl<'a, K: GroupKind> CoordinatorResult<'a, K> {
         if has_assigned {
             *env.last_assigned = Some(Arc::clone(&group.id));
         }
-        let mut cuts = if env.strictness.allows(Leniency::SplitGroupWrites) { cuts(&records) } else { Vec::new() };
+        let mut points =
+            if env.strictness.allows(Leniency::SplitGroupWrites) { split_points(&records) } else { Vec::new() };
         match existing {
             Existing::Own(existing) => {
                 // The hash may reflect records that the log will reject, so force it to be recomputed. Current
@@ -370,12 +371,12 @@ impl<'a, K: GroupKind> CoordinatorResult<'a, K> {
             }
             Existing::Classic(upgraded) => {
                 // Never split an upgrade: if only part of it were written, the members' assignments would be lost.
-                cuts.clear();
+                points.clear();
                 upgraded.fail_parked_requests(KafkaError::RebalanceInProgress, env.cx);
             }
             Existing::OtherKind | Existing::Missing => {}
         }
-        env.cx.write_entries(Entries::Divisible(records, cuts), Replay::Yes, completion);
+        env.cx.write_entries(Entries::Divisible(records, points), Replay::Yes, completion);
     }
 }
 
@@ -385,15 +386,15 @@ impl<'a, K: GroupKind> CoordinatorResult<'a, K> {
 /// The state is valid even if the log ends at one of these indexes. Target assignments without their metadata record
 /// are considered stale and are recomputed; until then a member gets only what no other member holds. A resolved
 /// regular expression without its epoch bump changes the metadata hash, which triggers the bump later.
-fn cuts(records: &[CoordinatorRecord]) -> Vec<usize> {
-    let mut cuts: Vec<usize> = match records.iter().rposition(is_target_assignment_metadata) {
+fn split_points(records: &[CoordinatorRecord]) -> Vec<usize> {
+    let mut points: Vec<usize> = match records.iter().rposition(is_target_assignment_metadata) {
         Some(at) => {
             (at - records[..at].iter().rev().take_while(|record| is_target_assignment(record)).count()..=at).collect()
         }
         None => (0..records.len()).filter(|at| is_resolved_regex(&records[*at])).collect(),
     };
-    cuts.retain(|at| *at > 0);
-    cuts
+    points.retain(|at| *at > 0);
+    points
 }
 
 fn is_target_assignment(record: &CoordinatorRecord) -> bool {

@@ -21,12 +21,12 @@ impl OffsetMetadataManager<'_> {
         cx: &mut GroupCx<'_>,
     ) {
         if let Err(error) = self.validate_commit(context, request, transaction.is_some(), cx) {
-            let refused = request.topics.iter().map(|topic| TopicResult {
+            let rejected = request.topics.iter().map(|topic| TopicResult {
                 name: topic.name.clone(),
                 topic_id: topic.topic_id,
                 partitions: topic.partitions.iter().map(|partition| (partition.partition, error)).collect(),
             });
-            return cx.reply(token, GroupResponse::OffsetCommit(OffsetCommitResponse { topics: refused.collect() }));
+            return cx.reply(token, GroupResponse::OffsetCommit(OffsetCommitResponse { topics: rejected.collect() }));
         }
         let now_ms = cx.now.wall_ms;
         let expire_timestamp_ms = (request.retention_time_ms != DEFAULT_RETENTION_TIME_MS)

@@ -135,7 +135,7 @@ impl StateMachine for GroupCoordinator {
     }
 
     fn handle(&mut self, token: RequestToken, request: GroupRequest, cx: &mut GroupCx<'_>) {
-        if let Some(response) = request.refusal(&self.config) {
+        if let Some(response) = request.rejection(&self.config) {
             return cx.reply(token, response);
         }
         self.dispatch(token, request, cx);
@@ -158,14 +158,14 @@ impl StateMachine for GroupCoordinator {
     fn on_decided(&mut self, completion: AppendCompletion, result: Result<(), WriteFailure>, cx: &mut GroupCx<'_>) {
         match completion {
             AppendCompletion::NewGroup(group_id) => {
-                if let Err(WriteFailure::Refused(error)) = result {
+                if let Err(WriteFailure::Rejected(error)) = result {
                     tracing::warn!(
                         "Failed to write empty metadata for group {group_id}: {error}. The group is not created, and \
                          its members have to join again. If this recurs, check the ISR and the disks of \
                          __consumer_offsets."
                     );
                     if let Some(Group::Classic(group)) = self.groups.forget_unwritten(&group_id) {
-                        group.on_refused(operation_error(error), cx);
+                        group.on_rejected(operation_error(error), cx);
                     }
                 }
             }
@@ -183,17 +183,17 @@ impl StateMachine for GroupCoordinator {
             }
             AppendCompletion::TopicsDeleted(topics) => {
                 // Each part of a split deletion is rejected separately, so avoid queuing the same topics twice.
-                if matches!(result, Err(WriteFailure::Refused(_))) && !self.undeleted.ends_with(&topics) {
+                if matches!(result, Err(WriteFailure::Rejected(_))) && !self.undeleted.ends_with(&topics) {
                     self.undeleted.extend_from_slice(&topics);
                 }
             }
             AppendCompletion::Fenced { timer, then } => match (result, then) {
-                (Err(WriteFailure::Refused(_)), _) => cx.schedule(timer, FENCE_RETRY_MS, TimerTask::Heartbeat),
+                (Err(WriteFailure::Rejected(_)), _) => cx.schedule(timer, FENCE_RETRY_MS, TimerTask::Heartbeat),
                 (_, Some(then)) => self.on_decided(*then, result, cx),
                 (_, None) => {}
             },
             AppendCompletion::AwaitsSync(timer) => {
-                if let Err(WriteFailure::Refused(_)) = result {
+                if let Err(WriteFailure::Rejected(_)) = result {
                     cx.timers.cancel(&timer);
                 }
             }

@@ -82,8 +82,8 @@ impl GroupCoordinator {
                 // deletion can be retried.
                 let is_offset = |at: &usize| matches!(records[*at].key, CoordinatorRecordKey::OffsetCommit(_));
                 let may_split = self.strictness.allows(Leniency::SplitGroupWrites);
-                let cuts = (1..records.len()).filter(|at| may_split && is_offset(at)).collect();
-                cx.write_entries(Entries::Divisible(records, cuts), Replay::Yes, None);
+                let split_points = (1..records.len()).filter(|at| may_split && is_offset(at)).collect();
+                cx.write_entries(Entries::Divisible(records, split_points), Replay::Yes, None);
                 cx.reply_when_committed(token, GroupResponse::DeleteGroups(results));
             }
             GroupRequest::TopicsDeleted(topics) => {
@@ -118,12 +118,12 @@ impl GroupCoordinator {
         }
         let token = join.token;
         let group_id = join.request.group_id.clone();
-        let refusal = |error, member_id: &str| GroupResponse::JoinGroup(JoinGroupResponse::error(error, member_id));
+        let rejection = |error, member_id: &str| GroupResponse::JoinGroup(JoinGroupResponse::error(error, member_id));
         let group = self.groups.latest(&group_id);
         let is_replaceable =
             |group: &Group| matches!(group, Group::Consumer(_) | Group::Streams(_)) && group.is_empty();
         if group.is_none_or(is_replaceable) && join.request.member_id != UNKNOWN_MEMBER_ID {
-            return cx.reply(token, refusal(KafkaError::UnknownMemberId, &join.request.member_id));
+            return cx.reply(token, rejection(KafkaError::UnknownMemberId, &join.request.member_id));
         }
         let is_new = group.is_none();
         match group {
@@ -136,7 +136,9 @@ impl GroupCoordinator {
             Some(_) => {
                 return match self.modern::<Consumer>(&group_id, cx) {
                     (Existing::Own(group), mut env) => group.classic_join(join, &mut env),
-                    (_, env) => env.cx.reply(token, refusal(KafkaError::InconsistentGroupProtocol, UNKNOWN_MEMBER_ID)),
+                    (_, env) => {
+                        env.cx.reply(token, rejection(KafkaError::InconsistentGroupProtocol, UNKNOWN_MEMBER_ID))
+                    }
                 };
             }
         }

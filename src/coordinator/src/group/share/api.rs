@@ -44,7 +44,7 @@ pub struct Heartbeat {
 
 impl Request {
     /// The error for a request that is invalid whatever groups exist.
-    pub(crate) fn refusal(&self) -> Option<ApiError> {
+    pub(crate) fn rejection(&self) -> Option<ApiError> {
         let Operation::Heartbeat(heartbeat) = &self.operation else { return None };
         let text = match heartbeat.member_epoch {
             _ if is_blank(&heartbeat.member_id) => "MemberId can't be empty.",

@@ -74,10 +74,10 @@ impl PartitionPool<'_> {
         }
         let sharing = self.subscribers.len().div_ceil(self.partitions.len());
         let had = self.had();
-        let mut room = self.quotas(sharing);
-        let holders = self.kept(&had, sharing, &mut room);
+        let mut remaining = self.quotas(sharing);
+        let holders = self.kept(&had, sharing, &mut remaining);
         let mut round_robin = RoundRobin { unfilled: BTreeSet::new(), next: 0, has_given: false };
-        round_robin.unfilled.extend(self.subscribers.iter().filter(|member| room[**member] > 0));
+        round_robin.unfilled.extend(self.subscribers.iter().filter(|member| remaining[**member] > 0));
         for place in self.walk(&had) {
             let mut members = holders[place].clone();
             for _ in members.len()..sharing {
@@ -85,8 +85,8 @@ impl PartitionPool<'_> {
                 let Some(member) = round_robin.take(&holders[place]) else { break };
                 if !members.contains(&member) {
                     members.push(member);
-                    room[member] -= 1;
-                    if room[member] == 0 {
+                    remaining[member] -= 1;
+                    if remaining[member] == 0 {
                         round_robin.unfilled.remove(&member);
                     }
                 }
@@ -127,19 +127,19 @@ impl PartitionPool<'_> {
 
     /// The members that keep each partition. First members give up what is over their quota, and then partitions lose
     /// the members beyond `sharing`.
-    fn kept(&self, had: &[Vec<usize>], sharing: usize, room: &mut [usize]) -> Vec<Vec<usize>> {
+    fn kept(&self, had: &[Vec<usize>], sharing: usize, remaining: &mut [usize]) -> Vec<Vec<usize>> {
         let mut claims = vec![Vec::new(); self.partitions.len()];
         for (member, had) in had.iter().enumerate() {
             let order = java::hash_order_of_indexes(had.len(), 16, &|at| (self.hash)(&self.partitions[had[at]]));
             for (left, at) in order.into_iter().rev().enumerate() {
-                claims[had[at]].push((member, left < room[member]));
+                claims[had[at]].push((member, left < remaining[member]));
             }
         }
         let holders = |claims: Vec<(usize, bool)>| {
             let order = java::hash_order_of_indexes(claims.len(), 16, &|at| claims[at].0 as i32);
             let within_quota = order.into_iter().rev().filter(|at| claims[*at].1);
             let holders: Vec<usize> = within_quota.take(sharing).map(|at| claims[at].0).collect();
-            holders.iter().for_each(|member| room[*member] -= 1);
+            holders.iter().for_each(|member| remaining[*member] -= 1);
             holders
         };
         claims.into_iter().map(holders).collect()

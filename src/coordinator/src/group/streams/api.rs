@@ -35,7 +35,7 @@ pub struct Heartbeat {
 
 impl Heartbeat {
     /// The error for a request that is invalid whatever groups exist.
-    pub(crate) fn refusal(&self) -> Option<ApiError> {
+    pub(crate) fn rejection(&self) -> Option<ApiError> {
         let epoch = self.member_epoch;
         let joins = self.member_epoch == 0;
         let claims = |role: usize| joins && self.owned[role].as_ref().is_none_or(|owned| !owned.is_empty());

@@ -22,7 +22,7 @@ fn heartbeat(f: &mut Fixture, member: &str, member_epoch: i32, topics: usize) ->
         ..Heartbeat::default()
     };
     match f.call(GroupRequest::ConsumerHeartbeat(version(1), Box::new(request))) {
-        GroupResponse::ConsumerHeartbeat(answer) => answer.err().map_or(KafkaError::None, |it| it.error),
+        GroupResponse::ConsumerHeartbeat(response) => response.err().map_or(KafkaError::None, |it| it.error),
         other => panic!("{other:?}"),
     }
 }

@@ -25,12 +25,12 @@ pub struct Fixture {
     /// Whether appends are committed immediately. If not, the high watermark waits for [`Fixture::commit`].
     pub commits_at_once: bool,
     /// The error with which the log rejects appends.
-    pub refuse: Option<KafkaError>,
+    pub reject: Option<KafkaError>,
     /// The log rejects a batch with more records than this as too large.
     pub batch_records_max: usize,
     /// The log rejects appends once it has this many records.
     pub log_records_max: usize,
-    answers: BTreeMap<RequestToken, GroupResponse>,
+    responses: BTreeMap<RequestToken, GroupResponse>,
     next_token: u64,
     config: GroupConfig,
 }
@@ -47,10 +47,10 @@ impl Fixture {
             log: Vec::new(),
             high_watermark: 0,
             commits_at_once: true,
-            refuse: None,
+            reject: None,
             batch_records_max: usize::MAX,
             log_records_max: usize::MAX,
-            answers: BTreeMap::new(),
+            responses: BTreeMap::new(),
             next_token: 0,
             config,
         };
@@ -76,12 +76,12 @@ impl Fixture {
 
     /// Takes the response to a request.
     pub fn take(&mut self, token: RequestToken) -> Option<GroupResponse> {
-        self.answers.remove(&token)
+        self.responses.remove(&token)
     }
 
     /// Takes all responses received so far.
     pub fn take_all(&mut self) -> BTreeMap<RequestToken, GroupResponse> {
-        std::mem::take(&mut self.answers)
+        std::mem::take(&mut self.responses)
     }
 
     /// Sends a request that gets an immediate response.
@@ -120,9 +120,9 @@ impl Fixture {
 
     pub fn settle(&mut self, outcome: Outcome<GroupCoordinator>) {
         let (batch_records_max, log_records_max) = (self.batch_records_max, self.log_records_max);
-        let Fixture { shard, log, high_watermark, commits_at_once, refuse, now, .. } = self;
+        let Fixture { shard, log, high_watermark, commits_at_once, reject, now, .. } = self;
         let replies = shard.settle(outcome, *now, |entries| {
-            if let Some(error) = *refuse {
+            if let Some(error) = *reject {
                 return Err(error);
             } else if entries.records().len() > batch_records_max {
                 return Err(KafkaError::RecordListTooLarge);
@@ -144,7 +144,7 @@ impl Fixture {
         });
         assert_eq!(self.shard.breach(), None, "an invariant is broken");
         for (token, response) in replies {
-            assert!(self.answers.insert(token, response).is_none(), "{token:?} was answered twice");
+            assert!(self.responses.insert(token, response).is_none(), "{token:?} was answered twice");
         }
     }
 
@@ -163,7 +163,7 @@ impl Fixture {
     pub fn fail_over(&mut self) {
         let replies = self.shard.unload(self.now);
         for (token, response) in replies {
-            assert!(self.answers.insert(token, response).is_none(), "{token:?} was answered twice");
+            assert!(self.responses.insert(token, response).is_none(), "{token:?} was answered twice");
         }
         self.shard = self.replayed();
         let outcome = self.shard.on_loaded(self.high_watermark, self.now);
@@ -264,13 +264,13 @@ impl Fixture {
     /// Makes all of `ids` rejoin and sync. Returns the ids and the new generation.
     pub fn rebalance(&mut self, ids: &[String]) -> (Vec<String>, i32) {
         let tokens: Vec<RequestToken> = ids.iter().map(|id| self.send_join(join(id))).collect();
-        let answers: Vec<Option<GroupResponse>> = tokens.iter().map(|token| self.take(*token)).collect();
+        let responses: Vec<Option<GroupResponse>> = tokens.iter().map(|token| self.take(*token)).collect();
         // The first member may have completed a generation alone before the others joined, so it has to join again.
-        let tokens: Vec<RequestToken> = answers
+        let tokens: Vec<RequestToken> = responses
             .iter()
             .zip(ids)
             .zip(&tokens)
-            .map(|((answer, id), token)| if answer.is_some() { self.send_join(join(id)) } else { *token })
+            .map(|((reply, id), token)| if reply.is_some() { self.send_join(join(id)) } else { *token })
             .collect();
         let joined: Vec<JoinGroupResponse> = tokens.iter().map(|token| self.take_join(*token)).collect();
         let generation = joined[0].generation_id;

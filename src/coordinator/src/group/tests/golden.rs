@@ -52,7 +52,7 @@ impl Player {
         let a: Vec<&str> = line.split(' ').collect();
         match a[0] {
             "ADVANCE" => self.f.advance(a[1].parse().unwrap()),
-            "REFUSE" => self.f.refuse = KafkaError::ALL.iter().copied().find(|e| a[1] != "none" && e.name() == a[1]),
+            "REFUSE" => self.f.reject = KafkaError::ALL.iter().copied().find(|e| a[1] != "none" && e.name() == a[1]),
             "RELOAD" => self.f.fail_over(),
             _ => {
                 let request = self.request(&a);
@@ -61,25 +61,25 @@ impl Player {
                 self.f.shard.state_mut().undeleted.clear();
             }
         }
-        let answers = self.f.take_all();
-        for (token, answer) in &answers {
-            if let GroupResponse::JoinGroup(answer) = answer
-                && answer.member_id.len() > 36
-                && !self.names.contains_key(&answer.member_id)
+        let responses = self.f.take_all();
+        for (token, response) in &responses {
+            if let GroupResponse::JoinGroup(response) = response
+                && response.member_id.len() > 36
+                && !self.names.contains_key(&response.member_id)
             {
-                self.names.insert(answer.member_id.clone(), format!("@{}", token.0));
-                self.ids.insert(format!("@{}", token.0), answer.member_id.clone());
+                self.names.insert(response.member_id.clone(), format!("@{}", token.0));
+                self.ids.insert(format!("@{}", token.0), response.member_id.clone());
             }
         }
-        for (token, answer) in &answers {
-            writeln!(out, "< {} {}", token.0, self.answer(answer)).unwrap();
+        for (token, response) in &responses {
+            writeln!(out, "< {} {}", token.0, self.format_response(response)).unwrap();
         }
         for at in self.printed..self.f.log.len() {
             writeln!(out, "+ {}", self.record(at)).unwrap();
         }
         self.printed = self.f.log.len();
         writeln!(out, "= {}", self.group()).unwrap();
-        answers
+        responses
     }
 
     fn request(&self, a: &[&str]) -> GroupRequest {
@@ -173,8 +173,8 @@ impl Player {
         }
     }
 
-    fn answer(&self, answer: &GroupResponse) -> String {
-        match answer {
+    fn format_response(&self, response: &GroupResponse) -> String {
+        match response {
             GroupResponse::ConsumerHeartbeat(_) | GroupResponse::Share(_) | GroupResponse::StreamsHeartbeat(_) => {
                 unreachable!("these scripts are of classic groups")
             }

@@ -345,8 +345,8 @@ fn members_leave_one_by_one_and_in_batches() {
 fn a_group_does_not_exceed_its_maximum_size() {
     let mut f = Fixture::with(GroupConfig { initial_rebalance_delay_ms: 0, max_size: 2, ..GroupConfig::default() });
     let (ids, generation) = f.stable(2);
-    let refused = f.join(join(""));
-    assert_eq!((refused.error, refused.member_id.as_str()), (KafkaError::GroupMaxSizeReached, ""));
+    let rejected = f.join(join(""));
+    assert_eq!((rejected.error, rejected.member_id.as_str()), (KafkaError::GroupMaxSizeReached, ""));
     assert_eq!(f.join(join(&ids[1])).generation_id, generation);
 
     let mut f = Fixture::with(GroupConfig { max_pending_members: 3, ..GroupConfig::default() });
@@ -377,8 +377,12 @@ fn member_state_stays_within_the_memory_limit() {
         assignments: vec![(id.clone(), vec![0; bytes].into())],
         ..sync(&id, changed.generation_id)
     };
-    let refused = f.send_sync(assigned(60_000));
-    assert_eq!(f.take_sync(refused).error, KafkaError::UnknownServerError, "an assignment over the memory limit fails");
+    let rejected = f.send_sync(assigned(60_000));
+    assert_eq!(
+        f.take_sync(rejected).error,
+        KafkaError::UnknownServerError,
+        "an assignment over the memory limit fails"
+    );
     let generation_id = f.join(large(&id, 1)).generation_id;
     assert_eq!(f.sync(SyncGroupRequest { generation_id, ..assigned(10_000) }).error, KafkaError::None);
 

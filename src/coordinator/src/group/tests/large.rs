@@ -62,8 +62,8 @@ pub(super) fn request(heartbeat: Heartbeat) -> GroupRequest {
 
 /// Sends a consumer heartbeat, and returns the member epoch in its response.
 pub(super) fn send(f: &mut Fixture, heartbeat: Heartbeat) -> Result<i32, KafkaError> {
-    let GroupResponse::ConsumerHeartbeat(answer) = f.call(request(heartbeat)) else { panic!() };
-    answer.map(|heartbeat_result| heartbeat_result.member_epoch).map_err(|error| error.error)
+    let GroupResponse::ConsumerHeartbeat(response) = f.call(request(heartbeat)) else { panic!() };
+    response.map(|heartbeat_result| heartbeat_result.member_epoch).map_err(|error| error.error)
 }
 
 /// Builds a consumer group in which only the first member has a target assignment, and the next heartbeat computes a
@@ -178,16 +178,16 @@ fn many_resolved_regexes_or_offset_tombstones_are_split_into_batches() {
     }
     f.batch_records_max = 3;
     let topics = names(10).into_iter().map(|name| (name.clone(), vec![name])).collect();
-    let answer =
+    let response =
         f.call(GroupRequest::ResolvedRegexes(ResolvedRegexes { group_id: G.into(), metadata_offset: 0, topics }));
-    assert_eq!(answer, GroupResponse::Done(KafkaError::None));
+    assert_eq!(response, GroupResponse::Done(KafkaError::None));
     assert!(names(10).iter().all(|name| f.shard.state().consumer_group(G).unwrap().is_subscribed_to(name)));
 
     let mut f = Fixture::new();
     names(10).iter().for_each(|name| assert_eq!(f.commit_offset(commit(name, 1)), KafkaError::None));
     f.batch_records_max = 3;
-    let answer = f.call(GroupRequest::DeleteGroups(vec![G.into()]));
-    assert_eq!(answer, GroupResponse::DeleteGroups(vec![(G.into(), KafkaError::None)]));
+    let response = f.call(GroupRequest::DeleteGroups(vec![G.into()]));
+    assert_eq!(response, GroupResponse::DeleteGroups(vec![(G.into(), KafkaError::None)]));
     assert_eq!((f.shard.state().group_ids().count(), f.shard.state().offsets().count_of_group(G)), (0, 0));
 }
 
@@ -238,9 +238,9 @@ pub(super) fn send_streams(
     f: &mut Fixture,
     heartbeat: streams::Heartbeat,
 ) -> Result<Box<streams::HeartbeatResult>, KafkaError> {
-    let answer = f.call(GroupRequest::StreamsHeartbeat(version(1), Box::new(heartbeat)));
-    let GroupResponse::StreamsHeartbeat(answer) = answer else { panic!("{answer:?}") };
-    answer.map_err(|error| error.error)
+    let response = f.call(GroupRequest::StreamsHeartbeat(version(1), Box::new(heartbeat)));
+    let GroupResponse::StreamsHeartbeat(response) = response else { panic!("{response:?}") };
+    response.map_err(|error| error.error)
 }
 
 #[test]

@@ -68,7 +68,7 @@ fn loaded_state_does_not_depend_on_read_boundaries() {
 }
 
 #[test]
-fn an_offset_that_the_disk_has_changed_is_not_told() {
+fn an_offset_that_the_disk_has_changed_is_not_returned() {
     const OFFSET: i64 = 0x1122_3344_5566;
     let (mut log, disk) = log(&[committed(0, 5), committed(0, OFFSET)]);
     let segment = Path::new("/__consumer_offsets-0/00000000000000000000.log");

@@ -127,11 +127,11 @@ impl World {
     }
 
     fn ask(&mut self, operation: Operation) -> Result<OperationResult, KafkaError> {
-        self.f.refuse = self.fails(12).then_some(KafkaError::NotEnoughReplicas);
+        self.f.reject = self.fails(12).then_some(KafkaError::NotEnoughReplicas);
         let response = self.f.call(GroupRequest::Share(Box::new(Request { group_id: G.into(), operation })));
-        self.f.refuse = None;
-        let GroupResponse::Share(answer) = response else { panic!("{response:?}") };
-        answer.map_err(|failure| failure.error)
+        self.f.reject = None;
+        let GroupResponse::Share(reply) = response else { panic!("{response:?}") };
+        reply.map_err(|failure| failure.error)
     }
 
     fn step(&mut self) -> Verdict {
@@ -179,10 +179,10 @@ impl World {
     }
 
     fn heartbeat(&mut self, at: usize) -> Verdict {
-        let (answer, is_lost) = (self.ask(self.request(at, self.clients[at].epoch)), self.fails(8));
+        let (response, is_lost) = (self.ask(self.request(at, self.clients[at].epoch)), self.fails(8));
         let client = &mut self.clients[at];
-        client.sends_topics = is_lost || answer.is_err();
-        match answer {
+        client.sends_topics = is_lost || response.is_err();
+        match response {
             Ok(OperationResult::Heartbeat(heartbeat_result)) => {
                 if !heartbeat_result.to_initialize.is_empty() {
                     self.initializations.push((self.f.now.mono_ms + RETRY_MS, heartbeat_result.to_initialize));

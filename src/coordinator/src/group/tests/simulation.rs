@@ -159,13 +159,13 @@ impl World {
             35 => {
                 let errors =
                     [KafkaError::NotEnoughReplicas, KafkaError::KafkaStorageError, KafkaError::MessageTooLarge];
-                self.f.refuse = match self.f.refuse {
+                self.f.reject = match self.f.reject {
                     Some(_) => None,
                     None => self.rng.one_in(4).then(|| errors[self.rng.below(3) as usize]),
                 };
             }
             36 => {
-                self.f.refuse = None;
+                self.f.reject = None;
                 self.f.commits_at_once = !self.rng.one_in(5);
             }
             37 => {
@@ -192,7 +192,7 @@ impl World {
                 }
             }
         }
-        self.answers();
+        self.deliver_responses();
         self.check();
     }
 
@@ -286,13 +286,13 @@ impl World {
     }
 
     /// Delivers the responses. Some are for clients that no longer exist.
-    fn answers(&mut self) {
+    fn deliver_responses(&mut self) {
         loop {
-            let answers = self.f.take_all();
-            if answers.is_empty() {
+            let responses = self.f.take_all();
+            if responses.is_empty() {
                 return;
             }
-            for (token, response) in answers {
+            for (token, response) in responses {
                 match response {
                     GroupResponse::JoinGroup(response) => self.on_joined(token, response),
                     GroupResponse::SyncGroup(response) => self.on_synced(token, response),
@@ -384,7 +384,7 @@ impl World {
             self.generation = group.generation_id;
             if group.state == ClassicGroupState::Stable {
                 self.empty_is_unrecorded = false;
-            } else if self.f.refuse.is_some() {
+            } else if self.f.reject.is_some() {
                 self.empty_is_unrecorded = true;
             }
             let leader_is_member = group.leader.as_ref().is_none_or(|leader| group.members.contains_key(leader));
@@ -433,7 +433,7 @@ impl World {
 
     /// Stops injecting faults. All live members must converge on one generation that owns every partition.
     fn heal(&mut self) {
-        self.f.refuse = None;
+        self.f.reject = None;
         self.f.commits_at_once = true;
         self.f.commit();
         if self.clients.iter().all(|client| client.doing == Doing::Nothing) {
@@ -449,11 +449,11 @@ impl World {
                 let client = &self.clients[which];
                 if client.doing != Doing::Nothing && !matches!(client.doing, Doing::Joining(_) | Doing::Syncing(_)) {
                     self.act(which);
-                    self.answers();
+                    self.deliver_responses();
                 }
             }
             self.f.advance(1_000);
-            self.answers();
+            self.deliver_responses();
             self.check();
         }
         let alive: Vec<&Client> = self.clients.iter().filter(|client| client.doing != Doing::Nothing).collect();

@@ -20,13 +20,13 @@ fn a_rejected_commit_changes_nothing_and_returns_kafkas_error() {
         (E::InvalidFetchSize, E::UnknownServerError),
         (E::CorruptMessage, E::CorruptMessage),
     ];
-    for (refusal, told) in cases {
+    for (rejection, returned) in cases {
         let mut f = Fixture::new();
         f.commit_offset(commit("t", 1));
-        f.refuse = Some(refusal);
-        assert_eq!(f.commit_offset(commit("t", 2)), told);
+        f.reject = Some(rejection);
+        assert_eq!(f.commit_offset(commit("t", 2)), returned);
         assert_eq!(f.committed("t"), 1);
-        f.refuse = None;
+        f.reject = None;
         assert_eq!(f.commit_offset(commit("t", 3)), E::None);
         assert_eq!(f.committed("t"), 3);
     }
@@ -35,7 +35,7 @@ fn a_rejected_commit_changes_nothing_and_returns_kafkas_error() {
 #[test]
 fn a_group_whose_first_record_is_rejected_does_not_exist() {
     let mut f = Fixture::new();
-    f.refuse = Some(KafkaError::NotEnoughReplicas);
+    f.reject = Some(KafkaError::NotEnoughReplicas);
     let response = f.join(join(""));
     assert_eq!(response.error, KafkaError::MemberIdRequired);
     assert!(f.shard.state().classic_group(G).is_none());
@@ -43,7 +43,7 @@ fn a_group_whose_first_record_is_rejected_does_not_exist() {
     assert!(f.shard.state().classic_group(G).is_none());
     assert_eq!(f.commit_offset(commit("t", 1)), KafkaError::CoordinatorNotAvailable);
     assert!(f.shard.state().classic_group(G).is_none());
-    f.refuse = None;
+    f.reject = None;
     assert_eq!(f.join(join(&response.member_id)).error, KafkaError::UnknownMemberId);
     f.stable(1);
 }
@@ -61,12 +61,12 @@ fn a_rejected_assignment_fails_the_sync_and_rebalances() {
     }
     let generation = generation + 1;
     let parked = f.send_sync(sync(&ids[1], generation));
-    f.refuse = Some(KafkaError::NotEnoughReplicas);
+    f.reject = Some(KafkaError::NotEnoughReplicas);
     assert_eq!(f.sync(sync(&ids[0], generation)).error, KafkaError::CoordinatorNotAvailable);
     let response = f.take_sync(parked);
     assert_eq!((response.error, response.assignment), (KafkaError::CoordinatorNotAvailable, Bytes::new()));
     assert_eq!(f.state(), ClassicGroupState::PreparingRebalance);
-    f.refuse = None;
+    f.reject = None;
     let (_, next) = f.rebalance(&ids);
     assert_eq!(next, generation + 1);
 }
@@ -76,13 +76,13 @@ fn a_rejected_static_member_leaves_the_old_one_in_place() {
     let mut f = Fixture::new();
     let a = f.join(static_join("", "i")).member_id;
     f.sync(sync(&a, 1));
-    f.refuse = Some(KafkaError::KafkaStorageError);
+    f.reject = Some(KafkaError::KafkaStorageError);
     let response = f.join(JoinGroupRequest { session_timeout_ms: 20_000, ..static_join("", "i") });
     assert_eq!(
         (response.error, response.member_id.as_str(), response.leader.as_str()),
         (KafkaError::NotCoordinator, "", a.as_str())
     );
-    f.refuse = None;
+    f.reject = None;
     let old = HeartbeatRequest {
         group_id: G.into(),
         generation_id: 1,
@@ -100,10 +100,10 @@ fn a_rejected_static_member_leaves_the_old_one_in_place() {
 fn a_group_becomes_empty_even_if_the_log_rejects_the_append() {
     let mut f = Fixture::new();
     let (ids, generation) = f.stable(1);
-    f.refuse = Some(KafkaError::NotEnoughReplicas);
+    f.reject = Some(KafkaError::NotEnoughReplicas);
     assert_eq!(f.leave(vec![leaving(&ids[0])]).error, KafkaError::CoordinatorNotAvailable);
     assert_eq!((f.state(), f.generation()), (ClassicGroupState::Empty, generation + 1));
-    f.refuse = None;
+    f.reject = None;
     f.fail_over();
     assert_eq!(
         (f.state(), f.generation()),

@@ -16,7 +16,7 @@ pub fn walk(
 ) -> Result<ControlFlow<()>, BatchError> {
     if header.compression()? == CompressionType::None {
         for record in records(header, payload) {
-            if each(StreamedRecord::Whole(record?))?.is_break() {
+            if each(StreamedRecord::Complete(record?))?.is_break() {
                 return Ok(ControlFlow::Break(()));
             }
         }
@@ -28,7 +28,7 @@ pub fn walk(
         let flow = if size <= whole_bytes_max {
             let at = stream.buffer_body(size)?;
             let body = stream.buffer.get(at..at + size).unwrap_or(&[]);
-            each(StreamedRecord::Whole(RecordView::parse_body(body, prefix + size)?))?
+            each(StreamedRecord::Complete(RecordView::parse_body(body, prefix + size)?))?
         } else {
             let mut left = size;
             let flow = each(StreamedRecord::Large(LargeRecord::begin(&mut stream, &mut left)?))?;
@@ -49,21 +49,21 @@ pub fn walk(
 /// A record of a [`walk`].
 #[derive(Debug)]
 pub enum StreamedRecord<'r, 's> {
-    Whole(RecordView<'r>),
+    Complete(RecordView<'r>),
     Large(LargeRecord<'r, 's>),
 }
 
 impl StreamedRecord<'_, '_> {
     pub fn offset_delta(&self) -> i32 {
         match self {
-            StreamedRecord::Whole(record) => record.offset_delta,
+            StreamedRecord::Complete(record) => record.offset_delta,
             StreamedRecord::Large(record) => record.offset_delta,
         }
     }
 
     pub fn timestamp_delta(&self) -> i64 {
         match self {
-            StreamedRecord::Whole(record) => record.timestamp_delta,
+            StreamedRecord::Complete(record) => record.timestamp_delta,
             StreamedRecord::Large(record) => record.timestamp_delta,
         }
     }
@@ -71,7 +71,7 @@ impl StreamedRecord<'_, '_> {
     /// Reads the record, and hands its key to `each` in any number of pieces.
     pub fn read_key(self, mut each: impl FnMut(&[u8])) -> Result<RecordMeta, BatchError> {
         match self {
-            StreamedRecord::Whole(record) => {
+            StreamedRecord::Complete(record) => {
                 record.key.into_iter().for_each(each);
                 Ok(record.meta())
             }

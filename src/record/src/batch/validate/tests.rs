@@ -40,8 +40,8 @@ fn verdict(bytes: &Bytes, rules: &ProduceRules<'_>) -> String {
     match validate_for_produce(bytes, rules, NOW) {
         Ok(batch) => {
             let mut header = batch.stamp(1000, 17);
-            let whole = [&header[..], &batch.payload].concat();
-            verify_crc(&whole).expect("the crc of what is stored is right");
+            let complete = [&header[..], &batch.payload].concat();
+            verify_crc(&complete).expect("the crc of what is stored is right");
             assert_eq!(
                 batch.log_append_time_ms,
                 if rules.timestamp_type == TimestampType::LogAppendTime { NOW } else { -1 }

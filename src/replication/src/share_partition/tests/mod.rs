@@ -137,7 +137,7 @@ fn state_is_truncated_at_the_log_end() {
         |first_offset, last_offset| StateBatch { first_offset, last_offset, delivery_state: 2, delivery_count: 1 };
     let cut = |end| {
         let mut state = ShareState { state_epoch: 1, start_offset: 5, batches: vec![batch(6, 9), batch(12, 19)] };
-        (state.cut_off_at(end), state.start_offset, state.as_update(0).delivery_complete_count, state.batches)
+        (state.truncate_at(end), state.start_offset, state.as_update(0).delivery_complete_count, state.batches)
     };
     assert_eq!(cut(20), (false, 5, 12, vec![batch(6, 9), batch(12, 19)]));
     assert_eq!(cut(19), (true, 5, 11, vec![batch(6, 9), batch(12, 18)]));

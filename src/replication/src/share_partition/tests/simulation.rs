@@ -14,7 +14,7 @@ use ottla_coordinator::entries::Entries;
 use ottla_coordinator::runtime::{Appended, NO_PRODUCER_ID, RequestToken, Shard};
 use ottla_coordinator::share_state::records::ShareStateRecord;
 use ottla_coordinator::share_state::{
-    Answer, Operation, ShareCoordinator, ShareCoordinatorConfig, SharePartitionKey, ShareStateRequest,
+    Operation, OperationOutcome, ShareCoordinator, ShareCoordinatorConfig, SharePartitionKey, ShareStateRequest,
 };
 use ottla_metadata::MetadataImage;
 use ottla_metadata::loader::MetadataLoader;
@@ -129,7 +129,7 @@ impl World {
     }
 
     /// Runs an operation on the coordinator, which responds immediately. The simulation tracks commits separately.
-    fn ask(&mut self, operation: Operation) -> Result<Answer, ()> {
+    fn ask(&mut self, operation: Operation) -> Result<OperationOutcome, ()> {
         let key = SharePartitionKey { group_id: "g".into(), topic_id: TOPIC, partition: 0 };
         let outcome = self.coordinator.handle(RequestToken(0), ShareStateRequest::Operation(key, operation), at(0));
         let log = &mut self.state_log;
@@ -144,8 +144,10 @@ impl World {
     fn elect(&mut self) {
         let epoch = self.leaders.last().map_or(0, |leader| leader.epoch + 1);
         let leader_epoch = if self.has(Bug::OldLeaderNotFenced) { 0 } else { epoch };
-        let Ok(Answer::State(mut state)) = self.ask(Operation::Read { leader_epoch }) else { panic!("no state") };
-        assert!(!state.cut_off_at(self.log_end), "the state is ahead of the log");
+        let Ok(OperationOutcome::State(mut state)) = self.ask(Operation::Read { leader_epoch }) else {
+            panic!("no state")
+        };
+        assert!(!state.truncate_at(self.log_end), "the state is ahead of the log");
         // Start at the latest offset, because only such a group can skip records by mistake.
         if state.start_offset < 0 {
             state.start_offset = self.log_end;
@@ -220,7 +222,7 @@ impl World {
     /// group is never reset in this simulation.
     fn compare(&mut self, index: usize) {
         let (recorded, leader_epoch) = (self.leaders[index].core.recorded().unwrap(), self.leaders[index].epoch);
-        let Ok(Answer::State(state)) = self.ask(Operation::Read { leader_epoch }) else { panic!("no state") };
+        let Ok(OperationOutcome::State(state)) = self.ask(Operation::Read { leader_epoch }) else { panic!("no state") };
         assert!(recorded.matches(&state), "a leader does not recognize its own state: {recorded:?}, {state:?}");
     }
 

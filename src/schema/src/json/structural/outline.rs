@@ -121,7 +121,7 @@ pub(super) struct Outline<'a> {
     source: &'a Json,
     keywords: Vec<&'a str>,
     /// Whether this outline stands for all of `source`, and so has its annotations.
-    is_whole: bool,
+    is_complete: bool,
 }
 
 impl<'a> Outline<'a> {
@@ -136,7 +136,7 @@ impl<'a> Outline<'a> {
             distinct,
             source,
             keywords,
-            is_whole: false,
+            is_complete: false,
         }
     }
 
@@ -145,7 +145,7 @@ impl<'a> Outline<'a> {
     }
 
     pub fn annotation(&self, keyword: &str) -> Option<&'a Json> {
-        self.is_whole.then(|| self.sibling(keyword))?
+        self.is_complete.then(|| self.sibling(keyword))?
     }
 
     /// Returns a keyword of the same JSON object, whichever outline it belongs to.
@@ -177,7 +177,7 @@ impl<'a> Outline<'a> {
 
     /// Returns a text that is equal for members that Confluent counts as one.
     fn identity(&self) -> String {
-        let is_printed = |keyword: &str| match self.is_whole {
+        let is_printed = |keyword: &str| match self.is_complete {
             true => !(self.scope.is_recent() && keyword == "format"),
             false => self.keywords.contains(&keyword),
         };
@@ -225,7 +225,7 @@ impl<'a> Outlines<'a> {
         if let Some(outline) = self.built.get(&key) {
             return Ok(outline.clone());
         }
-        let outline = Rc::new(Outline { is_whole: true, ..self.build(json, scope, work)? });
+        let outline = Rc::new(Outline { is_complete: true, ..self.build(json, scope, work)? });
         self.built.insert(key, outline.clone());
         Ok(outline)
     }

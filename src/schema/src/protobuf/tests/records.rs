@@ -38,7 +38,7 @@ fn values_are_shown_by_protobufs_mapping() {
 }
 
 #[test]
-fn a_broken_record_is_refused() {
+fn a_broken_record_is_rejected() {
     let schema = proto3("message M { string s = 1; }");
     for (payload, expected) in [
         (&b""[..], "indexes"),

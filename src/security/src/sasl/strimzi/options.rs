@@ -20,7 +20,7 @@ pub enum Effect {
     /// The option is ignored, because it affects neither authentication nor the user name.
     Harmless,
     /// The option prevents a listener from starting.
-    Refused,
+    Rejected,
 }
 
 /// All options, without the prefix `oauth.`. A test compares this with the table in docs/reference/strimzi-oauth.md.
@@ -44,7 +44,7 @@ pub const OPTIONS: [(&str, Effect); 58] = {
         ("connect.timeout.seconds", Honoured),
         ("crypto.provider.bouncycastle", Harmless),
         ("crypto.provider.bouncycastle.position", Harmless),
-        ("custom.claim.check", Refused),
+        ("custom.claim.check", Rejected),
         ("enable.metrics", Harmless),
         ("fail.fast", Honoured),
         ("fallback.username.claim", Honoured),

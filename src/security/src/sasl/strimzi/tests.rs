@@ -3,7 +3,7 @@
 
 use super::options::{Effect, OPTIONS};
 use crate::http::mock::Mock;
-use crate::sasl::{Accounts, Client, Credential, Refusal, Server, Step, Token};
+use crate::sasl::{Accounts, Client, Credential, LoginFailure, Server, Step, Token};
 use crate::tls::tests::server_at;
 use crate::{JavaOptions, Keys};
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
@@ -337,7 +337,7 @@ async fn a_login_is_rejected_until_introspection_has_completed() {
     let [mut unasked, mut hasty, mut patient] = [(); 3].map(|()| server.begin("OAUTHBEARER").unwrap());
     let (_early, inquiry) = (hasty.inquire(message).unwrap(), patient.inquire(message).unwrap());
     for exchange in [&mut unasked, &mut hasty] {
-        assert!(matches!(exchange.step(message, &Nobody, NOW_S * 1000), Err(Refusal::Told(_))));
+        assert!(matches!(exchange.step(message, &Nobody, NOW_S * 1000), Err(LoginFailure::Reported(_))));
     }
     drop(open);
     inquiry.await;
@@ -415,7 +415,7 @@ fn the_manual_has_every_option_under_its_effect() {
         let word = match effect {
             Effect::Honoured => "| supported |",
             Effect::Harmless => "| ignored |",
-            Effect::Refused => "| prevents startup |",
+            Effect::Rejected => "| prevents startup |",
         };
         let is_its_row =
             |row: &str| row.split_once(word).is_some_and(|(names, _)| names.contains(&format!("`{name}`")));

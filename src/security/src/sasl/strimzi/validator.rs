@@ -54,8 +54,8 @@ impl Validator {
     }
 
     fn new(options: Options<'_>) -> Result<Validator> {
-        let mut refused = OPTIONS.iter().filter(|(_, effect)| *effect == Effect::Refused);
-        if let Some((name, _)) = refused.find(|(name, _)| options.get(name).is_some()) {
+        let mut rejected = OPTIONS.iter().filter(|(_, effect)| *effect == Effect::Rejected);
+        if let Some((name, _)) = rejected.find(|(name, _)| options.get(name).is_some()) {
             return Err(
                 options.invalid(name, "is not supported, and ignoring it would accept more tokens than intended")
             );

@@ -67,9 +67,9 @@ fn nonstandard_fields_are_accepted() {
 
 #[test]
 fn an_empty_field_does_not_end_a_sequence_of_indefinite_length() {
-    let cut = indefinite(SEQUENCE, &[CONTEXT, 0, BOOLEAN, 1, 0xff]);
-    assert!(!crate::tls::der::is_well_formed(&cut));
-    assert!(!crate::tls::der::is_well_formed(&indefinite(SEQUENCE, &cut)));
+    let truncated = indefinite(SEQUENCE, &[CONTEXT, 0, BOOLEAN, 1, 0xff]);
+    assert!(!crate::tls::der::is_well_formed(&truncated));
+    assert!(!crate::tls::der::is_well_formed(&indefinite(SEQUENCE, &truncated)));
 }
 
 #[test]

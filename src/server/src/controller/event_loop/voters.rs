@@ -39,12 +39,12 @@ impl EventLoop {
                 }
                 Err(error) => Err(error),
             },
-            VoterChange::Answered(ticket, versions) => {
+            VoterChange::Responded(ticket, versions) => {
                 let has_caught_up = |key: ReplicaKey| node.has_caught_up(key.id, key.directory_id, now);
-                changes.answered(quorum, ticket, versions, has_caught_up, now)
+                changes.on_response(quorum, ticket, versions, has_caught_up, now)
             }
             VoterChange::Remove(remove) => {
-                changes.remove(quorum, &remove, timeout_ms, |voter| node.answers(voter, now), now)
+                changes.remove(quorum, &remove, timeout_ms, |voter| node.is_responsive(voter, now), now)
             }
             VoterChange::Update(update) => {
                 let result = match changes.update(quorum, &update, now) {
@@ -59,7 +59,7 @@ impl EventLoop {
                 return Ok(());
             }
         };
-        let refused = match new {
+        let rejected = match new {
             Ok(new) => match node.change_voters(&new.voters, now)? {
                 Some(offset) => {
                     changes.proposed(offset, quorum.epoch, new.deadline_ms);
@@ -74,7 +74,7 @@ impl EventLoop {
             },
             Err(error) => error,
         };
-        let _ = sender.send(VoterChanged::Done(Err(refused)));
+        let _ = sender.send(VoterChanged::Done(Err(rejected)));
         Ok(())
     }
 

@@ -3,7 +3,7 @@
 //! Invariant: a load has no effect if leadership was lost or regained meanwhile, because its number is no longer in the
 //! slot. Events for all shards are queued in the slot of a loading shard, and delivered after the load.
 
-use super::{Job, Kind, Place, Refusals, ShardHandle, ShardState, Shards, Slot};
+use super::{Job, Kind, Place, Rejections, ShardHandle, ShardState, Shards, Slot};
 use crate::replica::Replica;
 use crate::replica::blocking::DiskMutex;
 use crate::time;
@@ -38,7 +38,7 @@ impl<K: Kind> Shards<K> {
                 if matches!(shards.get(&replica.index), Some(Slot::Active(_) | Slot::Loading { .. })) {
                     continue;
                 }
-                shards.insert(replica.index, Slot::Loading { number, told: Vec::new() });
+                shards.insert(replica.index, Slot::Loading { number, events: Vec::new() });
             }
             // The epoch is taken here: in the background it may be another leader's already.
             let view = replica.view();
@@ -142,12 +142,12 @@ impl<K: Kind> Shards<K> {
         tracing::debug!(partition = index, "{} is read", K::TOPIC);
     }
 
-    /// Replays the whole partition into a new shard. Returns `None` if `goes_on` cancels the load by returning false.
+    /// Replays the whole partition into a new shard. Returns `None` if `continues` cancels the load by returning false.
     pub(in crate::coordinator) fn replay_log(
         &self,
         replica: &Replica,
         epoch: i32,
-        goes_on: impl Fn() -> bool,
+        continues: impl Fn() -> bool,
     ) -> Result<Option<Loading<K::Machine>>, LoadError> {
         // A load cannot resume in a newer view, where compaction may have removed the tombstone of a replayed record.
         replica.read_log(&replica.view().log, |log| {
@@ -155,7 +155,7 @@ impl<K: Kind> Shards<K> {
             let shard = Shard::new(machine, self.rng.lock().fork(), self.log.write_timeout_ms);
             let mut loading = Loading::new(shard, log, self.host.clock.now());
             while let Some(offset) = loading.next_offset() {
-                if !goes_on() {
+                if !continues() {
                     return Ok(None);
                 }
                 let plan = log.read(offset, self.log.load_buffer_bytes.min(LOAD_BYTES_MAX), log.log_end_offset, true);
@@ -171,7 +171,7 @@ impl<K: Kind> Shards<K> {
     fn serve(&self, replica: &Arc<Replica>, number: u64, loaded: Option<Loading<K::Machine>>) {
         let handle = loaded.map(|loading| {
             let state =
-                ShardState { shard: loading.into_shard(), waiting: HashMap::new(), refusals: Refusals::default() };
+                ShardState { shard: loading.into_shard(), waiting: HashMap::new(), rejections: Rejections::default() };
             let end_offset = state.shard.end_offset().into();
             let place = DiskMutex::new(Place { state: Some(Box::new(state)), backlog: VecDeque::new() });
             Arc::new(ShardHandle {
@@ -183,20 +183,20 @@ impl<K: Kind> Shards<K> {
         });
         // Lock the shard before publishing it, so that its own initial work runs before any request.
         let place = handle.as_ref().map(|handle| handle.place.lock());
-        let told = {
+        let events = {
             let mut shards = self.shards.write();
             match shards.get_mut(&replica.index) {
-                Some(Slot::Loading { number: n, told }) if *n == number => {
-                    let told = std::mem::take(told);
+                Some(Slot::Loading { number: n, events }) if *n == number => {
+                    let events = std::mem::take(events);
                     shards.insert(replica.index, handle.clone().map_or(Slot::Failed, Slot::Active));
-                    told
+                    events
                 }
                 _ => return,
             }
         };
         if let (Some(handle), Some(mut place)) = (&handle, place) {
             self.enter(handle, &mut place, Job::Loaded);
-            told.into_iter().for_each(|request| self.enter(handle, &mut place, Job::Request(request, None)));
+            events.into_iter().for_each(|request| self.enter(handle, &mut place, Job::Request(request, None)));
         }
         self.loaded.notify_waiters();
     }

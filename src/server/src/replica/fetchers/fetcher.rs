@@ -194,14 +194,14 @@ impl Fetcher {
         over.into_iter().for_each(|key| self.refresh_position(key));
         let directories = self.shared.replicas.directories();
         // The flags come first, because the list is behind a lock that all fetchers share.
-        if directories.any_lacking() || directories.any_hung() || directories.metadata_waits() {
+        if directories.any_short_of_space() || directories.any_hung() || directories.metadata_waits() {
             let stalled = directories.stalled_ids();
             // Stop fetching replicas on stalled or full disks, so that they do not count as caught up even if their
             // partitions are idle.
             let is_stalled = |key: &&Key| {
                 self.replicas
                     .get(key)
-                    .is_some_and(|r| stalled.contains(&r.directory()) || directories.lacks_space_for(r))
+                    .is_some_and(|r| stalled.contains(&r.directory()) || directories.is_short_of_space_for(r))
             };
             let waiting: Vec<Key> = self.positions.keys().filter(is_stalled).copied().collect();
             waiting.into_iter().for_each(|key| self.delay(key, KafkaError::KafkaStorageError));
@@ -253,7 +253,7 @@ impl Fetcher {
             connection = kept;
             is_first = false;
             self.backoff_ms = 0;
-            if self.session.answered(&response) {
+            if self.session.on_response(&response) {
                 // A replica records only what lies below its log start offset, which the response may raise. The first
                 // call serves the replicas that the response makes busy.
                 self.record_deletions(&response.deletions);
@@ -381,8 +381,8 @@ impl Fetcher {
                     }
                     // With this error, `diverging` says where the leader's log continues. Recording a loss takes a
                     // sync.
-                    Remedy::PassDamage => off_worker(|| replica.on_leader_damaged(&asked, partition.diverging)),
-                    Remedy::StartBehindRemote => {
+                    Remedy::SkipCorruption => off_worker(|| replica.on_leader_corrupt(&asked, partition.diverging)),
+                    Remedy::StartAfterRemote => {
                         self.shared.remote.iter().for_each(|it| Arc::clone(it).begin(Arc::clone(&replica), asked));
                         Ok(Follow::Wait)
                     }

@@ -8,7 +8,7 @@ use crate::replica::Replica;
 use ottla_base::clock::Now;
 use ottla_base::sync::Mutex;
 use ottla_replication::partition::FetchPosition;
-use ottla_storage::log::{Damage, Log, StorageError};
+use ottla_storage::log::{Impact, Log, StorageError};
 use ottla_storage::log_dirs::checkpoints::Offsets;
 use ottla_storage::log_manager::{ByDirectory, Checkpoint, KnownLog, Logs};
 use std::collections::BTreeSet;
@@ -25,9 +25,9 @@ impl ReplicaManager {
     }
 
     /// Makes the replicas of a directory persist that they are in the ISR while another replica is not.
-    pub fn note_in_sync(&self, directory: usize) {
+    pub fn note_isr_membership(&self, directory: usize) {
         let is_in_service = |replica: &&Arc<Replica>| !self.directories.is_out_of_service(replica);
-        self.all_in(directory).iter().filter(is_in_service).for_each(|replica| replica.note_in_sync());
+        self.all_in(directory).iter().filter(is_in_service).for_each(|replica| replica.note_isr_membership());
     }
 
     /// Writes `recovery-point-offset-checkpoint` where it changed, after `log-start-offset-checkpoint`.
@@ -67,10 +67,10 @@ impl ReplicaManager {
 
     /// Truncates the logs of followers, in parallel because each waits for the disk. False if nothing may be truncated
     /// yet.
-    pub fn truncate(self: &Arc<Self>, cuts: &[(Arc<Replica>, FetchPosition, i64)]) -> bool {
+    pub fn truncate(self: &Arc<Self>, truncations: &[(Arc<Replica>, FetchPosition, i64)]) -> bool {
         let lower_cleaned =
             || {
-                let lowered = self.lower_cleaned(cuts.iter().map(|(replica, _, offset)| (&**replica, *offset)));
+                let lowered = self.lower_cleaned(truncations.iter().map(|(replica, _, offset)| (&**replica, *offset)));
                 lowered.inspect_err(|error| tracing::warn!(
                     "Cannot update the cleaner's checkpoint for a truncation: {error}. Followers cannot truncate their \
                      logs until a retry succeeds, and the file may overstate what is compacted. Check the disk's free \
@@ -78,7 +78,7 @@ impl ReplicaManager {
                 ))
             };
         let directories = || -> BTreeSet<usize> {
-            cuts.iter().map(|(replica, ..)| self.directories.index_of(replica.directory())).collect()
+            truncations.iter().map(|(replica, ..)| self.directories.index_of(replica.directory())).collect()
         };
         let locked = directories();
         // The lock is held until the logs are truncated, so that no checkpoint brings back the offsets that were
@@ -89,7 +89,7 @@ impl ReplicaManager {
             return false;
         }
         let mut offsets = ByDirectory::<Offsets>::new();
-        for (replica, _, offset) in cuts {
+        for (replica, _, offset) in truncations {
             let directory = self.directories.index_of(replica.directory());
             offsets.entry(directory).or_default().insert(name_of(replica), *offset);
         }
@@ -105,7 +105,7 @@ impl ReplicaManager {
             }
         };
         let unsynced = Mutex::new(BTreeSet::new());
-        in_parallel(cuts, |(replica, asked, offset)| {
+        in_parallel(truncations, |(replica, asked, offset)| {
             let is_committed = *offset < replica.view().log.high_watermark;
             self.metrics().truncations_set_aside.mark(is_committed.into());
             if let Err(error) = replica.truncate(asked, *offset) {
@@ -123,7 +123,7 @@ impl ReplicaManager {
         let _ = lower_cleaned();
         let mut unsynced = unsynced.into_inner();
         // Sync the logs one at a time, because the first sync also writes the changes that they share.
-        for (replica, ..) in cuts {
+        for (replica, ..) in truncations {
             if let Err(error) = replica.with_partition(|partition, _| partition.log_mut().sync_truncation()) {
                 tracing::error!(
                     "Cannot sync the truncation of {}-{} to disk: {error}. The replica goes offline, unless the node \
@@ -180,7 +180,7 @@ impl ReplicaManager {
             "Cannot write a checkpoint file: {error}. This is retried unless the log directory goes offline. Check the \
              disk's free space and health, and the limit of open files."
         );
-        if error.damage() == Damage::None {
+        if error.impact() == Impact::None {
             // Marking a change makes the periodic work try the checkpoint again.
             self.effects.changes.mark();
         }

@@ -33,10 +33,10 @@ impl ReplicaManager {
     /// record of its key remains. After an error, a checkpoint may still have the old offset.
     pub(in crate::replica) fn lower_cleaned<'a>(
         &self,
-        cuts: impl Iterator<Item = (&'a Replica, i64)>,
+        truncations: impl Iterator<Item = (&'a Replica, i64)>,
     ) -> Result<(), StorageError> {
         let mut by_directory = BTreeMap::<usize, Offsets>::new();
-        for (replica, offset) in cuts {
+        for (replica, offset) in truncations {
             // Truncation removes the entire batch that contains the offset.
             let offset = offset.min(replica.view().log.log_end_offset);
             let directory = self.directories().index_of(replica.directory());
@@ -44,10 +44,10 @@ impl ReplicaManager {
         }
         // After an error the offsets of the other directories must still be lowered.
         let mut result = Ok(());
-        for (directory, cuts) in by_directory {
+        for (directory, truncations) in by_directory {
             result = result.and(self.update_cleaned(directory, |offsets| {
                 let mut is_lowered = false;
-                for (name, offset) in cuts {
+                for (name, offset) in truncations {
                     if let Some(known) = offsets.get_mut(&name).filter(|known| known.offset > offset) {
                         known.offset = offset;
                         is_lowered = true;

@@ -274,7 +274,7 @@ impl ReplicaManager {
                      records are kept. Fix the cause, and restart the node.",
                     stray.display()
                 );
-                let failed = FailedLog { topic: Arc::clone(&change.topic), known, was_open: true, lacked: false };
+                let failed = FailedLog { topic: Arc::clone(&change.topic), known, was_open: true, is_shortage: false };
                 self.failed.write().insert((change.topic_id, index), failed);
             }
         }

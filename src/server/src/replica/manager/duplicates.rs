@@ -61,7 +61,8 @@ impl ReplicaManager {
             );
             self.unsettled.lock().extend(copies.iter().map(|copy| (name.clone(), *copy)));
             let key = (change.topic_id, change.index);
-            let failed = FailedLog { topic: Arc::clone(&change.topic), known: found, was_open: true, lacked: false };
+            let failed =
+                FailedLog { topic: Arc::clone(&change.topic), known: found, was_open: true, is_shortage: false };
             self.failed.write().insert(key, failed);
             self.recreated.lock().not_opened(key, &found);
             return self.queue_assignment(key, DIRECTORY_LOST);

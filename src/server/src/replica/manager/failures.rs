@@ -9,7 +9,7 @@ use crate::replica::directories::Outcome;
 use crate::replica::replica::Replica;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{DIRECTORY_LOST, Uuid};
-use ottla_storage::log::{Damage, ReadError, StorageError};
+use ottla_storage::log::{Impact, ReadError, StorageError};
 use ottla_storage::log_dirs::state::probe_writable;
 use ottla_storage::log_manager::FailedLog;
 use std::sync::Arc;
@@ -39,8 +39,8 @@ impl ReplicaManager {
     /// stays in service. A consumer gets a retriable error if another replica can serve them.
     pub fn report_read(self: &Arc<Self>, replica: &Arc<Replica>, error: &ReadError) -> KafkaError {
         match error {
-            ReadError::Storage(error) if error.damage() == Damage::Directory => self.report(replica, error),
-            ReadError::Storage(error) if error.damage() == Damage::Log => {
+            ReadError::Storage(error) if error.impact() == Impact::Directory => self.report(replica, error),
+            ReadError::Storage(error) if error.impact() == Impact::Log => {
                 self.examine(replica, error.duplicate().into())
             }
             ReadError::Corrupt { path, position, reason } => {
@@ -64,7 +64,7 @@ impl ReplicaManager {
     pub fn report_read_elsewhere(self: &Arc<Self>, directory: Uuid, source: std::io::Error) {
         let directory = self.directories.index_of(directory);
         let error = StorageError::new(self.directories.path(directory).to_path_buf(), source);
-        if error.damage() == Damage::Directory {
+        if error.impact() == Impact::Directory {
             self.directory_failed(directory, &error);
         }
     }
@@ -117,7 +117,7 @@ impl ReplicaManager {
         // The replica may have been deleted meanwhile, and another made in its place.
         if replicas.get(&key).is_some_and(|known| std::ptr::eq(&**known, replica)) {
             replicas.remove(&key);
-            let has_transient_failure = failed.lacked;
+            let has_transient_failure = failed.is_shortage;
             // This comes before a retry can find the log, and assign it to its real directory again.
             if !self.directories.is_offline(directory) {
                 self.queue_assignment(key, DIRECTORY_LOST);
@@ -148,7 +148,7 @@ impl ReplicaManager {
 
     /// Whether some log has failed because the process lacked memory or file descriptors.
     fn has_transient_failure(&self) -> bool {
-        self.failed.read().values().any(|failed| failed.lacked)
+        self.failed.read().values().any(|failed| failed.is_shortage)
     }
 
     /// Retries failed renames, and checks whether full directories have free space again. True if logs that could not

@@ -17,11 +17,11 @@ impl ReplicaManager {
         if !self.directories.any_hung() {
             return Cow::Borrowed(local);
         }
-        let answers =
+        let responses =
             |it: &LocalPartition| self.get(it.topic_id, it.index).is_none_or(|it| !self.directories.hangs_for(&it));
         let mut local = local.clone();
-        local.leaders.retain(answers);
-        local.followers.retain(answers);
+        local.leaders.retain(responses);
+        local.followers.retain(responses);
         Cow::Owned(local)
     }
 

@@ -3,7 +3,7 @@
 use super::{Key, Replica, ReplicaManager};
 use crate::replica::effects::{EffectRunner, LogOwner, Synced};
 use ottla_base::ids::Uuid;
-use ottla_storage::log::{Damage, FlushToken, ReadError, StorageError};
+use ottla_storage::log::{FlushToken, Impact, ReadError, StorageError};
 use std::any::Any;
 use std::sync::Arc;
 
@@ -56,7 +56,7 @@ impl LogOwner for ReplicaManager {
             Err(source) => {
                 let path = self.path_of(&replica);
                 let error = StorageError::Io { path, source };
-                if error.damage() == Damage::None {
+                if error.impact() == Impact::None {
                     // A file could not be opened, so no sync has failed.
                     tracing::warn!(
                         "Cannot flush {}-{}: {error}. The flush will be retried. If too many files are open, raise the \
@@ -102,7 +102,7 @@ impl EffectRunner {
 
     /// Runs `f` on the blocking pool, unless the manager is gone by then.
     pub fn later(&self, f: impl FnOnce(&Arc<ReplicaManager>) + Send + 'static) {
-        self.tell_owner(move |owner| {
+        self.notify_owner(move |owner| {
             let owner: Arc<dyn Any + Send + Sync> = owner;
             if let Ok(manager) = owner.downcast::<ReplicaManager>() {
                 f(&manager);

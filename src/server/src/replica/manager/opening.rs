@@ -9,7 +9,7 @@ use ottla_base::ids::{DIRECTORY_LOST, DIRECTORY_MIGRATING, DIRECTORY_UNASSIGNED}
 use ottla_metadata::changes::LocalPartition;
 use ottla_metadata::image::MetadataImage;
 use ottla_replication::partition::Partition;
-use ottla_storage::log::{Damage, Log, LogConfig, LogError, OpenParams, StorageError};
+use ottla_storage::log::{Impact, Log, LogConfig, LogError, OpenParams, StorageError};
 use ottla_storage::log_dirs::names::log_dir_name;
 use ottla_storage::log_manager::{FailedLog, KnownLog, open_or_replace};
 use std::collections::BTreeSet;
@@ -41,7 +41,7 @@ impl ReplicaManager {
             return None;
         };
         if self.directories.is_offline(known.directory) {
-            let failed = FailedLog { topic: Arc::clone(&change.topic), known, was_open: false, lacked: false };
+            let failed = FailedLog { topic: Arc::clone(&change.topic), known, was_open: false, is_shortage: false };
             self.failed.write().insert(key, failed);
             self.show_as_offline(change);
             return None;
@@ -54,9 +54,9 @@ impl ReplicaManager {
                 return None;
             }
         };
-        if change.partition.replicas.len() > 1 && known.is_cut_short(&log) {
+        if change.partition.replicas.len() > 1 && known.is_truncated(&log) {
             known.was_missing = true;
-            self.recreated.lock().found_cut_short((change.topic.to_string(), change.index));
+            self.recreated.lock().found_truncated((change.topic.to_string(), change.index));
         }
         let min_isr = usize::try_from(settings.min_insync_replicas).unwrap_or(1);
         let partition = Partition::new(change.topic_id, self.node_id, log, min_isr, Arc::clone(&self.peers));
@@ -121,7 +121,7 @@ impl ReplicaManager {
     /// Reports the error of opening a log. When this returns, the directory is offline if it was the cause.
     fn report_open(&self, directory: usize, error: &LogError) {
         let Some(error) = error.storage() else { return };
-        if error.damage() == Damage::Log {
+        if error.impact() == Impact::Log {
             self.probe_writable(directory);
         }
         self.directory_failed(directory, error);
@@ -148,7 +148,7 @@ impl ReplicaManager {
             }
             self.queue_assignment(key, DIRECTORY_LOST);
         }
-        if failed.lacked {
+        if failed.is_shortage {
             self.transient_failure.notify_one();
         }
     }
@@ -227,7 +227,7 @@ impl ReplicaManager {
                 future.path.display()
             );
             self.moves.leave(&change.topic, change.index, future);
-            let failed = FailedLog { topic: Arc::clone(&change.topic), known, was_open: true, lacked: false };
+            let failed = FailedLog { topic: Arc::clone(&change.topic), known, was_open: true, is_shortage: false };
             self.failed.write().insert((change.topic_id, change.index), failed);
             return Err(());
         }

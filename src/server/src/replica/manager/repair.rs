@@ -33,7 +33,7 @@ impl ReplicaManager {
             return Ok(());
         };
         self.write_replacement(replica, &mut replacement)?;
-        if replacement.is_whole_log() {
+        if replacement.is_entire_log() {
             // The leader may have compacted less. A tombstone must not be removed while older values of its key remain.
             self.lower_cleaned(std::iter::once((replica, 0)))?;
         }
@@ -77,7 +77,7 @@ impl ReplicaManager {
             left.start = replacement.fetched().ranges().last().map_or(left.end, |last| last.end);
             self.write_replacement(replica, &mut replacement)?;
             if !replica.finish_accepting_loss(replacement)? {
-                return Err(LogError::Refused("the log or its leader has changed meanwhile".to_owned()));
+                return Err(LogError::Rejected("the log or its leader has changed meanwhile".to_owned()));
             }
         }
         Ok(())
@@ -87,7 +87,7 @@ impl ReplicaManager {
         let needed = replacement.bytes_max();
         let space = self.directories.space(self.directories.index_of(replica.directory()));
         if needed > 0 && !space.admits_repair(needed, may_use_margin(&replica.topic)) {
-            return Err(LogError::Refused(format!("the new segments need up to {needed} bytes of free disk space")));
+            return Err(LogError::Rejected(format!("the new segments need up to {needed} bytes of free disk space")));
         }
         replacement.write()
     }

@@ -33,7 +33,7 @@ impl ReplicaManager {
     pub fn enforce_retention_in(self: &Arc<Self>, directory: usize) {
         for replica in &self.all_in(directory) {
             self.enforce_retention_of(replica);
-            let is_waiting = self.directories.lacks_space_for(replica);
+            let is_waiting = self.directories.is_short_of_space_for(replica);
             let deleted = replica.with_partition(|partition, now| {
                 if is_waiting {
                     partition.discard_patch();

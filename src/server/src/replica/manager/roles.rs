@@ -65,7 +65,7 @@ impl ReplicaManager {
         // Existing logs come first, because they count when new ones are placed.
         self.open_existing(&known, image);
         self.create_new(&new, image);
-        if let Err(error) = self.recreated.lock().write_cut_short(&*self.storage) {
+        if let Err(error) = self.recreated.lock().write_truncated(&*self.storage) {
             tracing::warn!(
                 "Cannot record which logs have lost their ends: {error}. If the node restarts before it has reported \
                  them, the controller may treat them as complete. Check the disk of the metadata log, and avoid a \

@@ -278,7 +278,7 @@ fn a_log_that_is_unavailable_at_one_startup_is_not_lost_at_the_next() {
     let (disk, node, _) = start_leader(&[], 1);
     node.manager.recreated_logs_reported(&node.manager.recreated_logs()).unwrap();
     drop(node);
-    let is_whole = |epoch| {
+    let is_complete = |epoch| {
         let node = start(&disk, &[]);
         let replica = node.lead(7, epoch).unwrap();
         assert!(node.manager.recreated_logs().is_empty(), "{epoch}");
@@ -286,11 +286,11 @@ fn a_log_that_is_unavailable_at_one_startup_is_not_lost_at_the_next() {
     };
     // Its directory cannot be used for a while.
     assert!(start_on(Arc::new(disk.clone()), &[], Some("/a")).lead(7, 1).is_none());
-    is_whole(2);
+    is_complete(2);
     // The log was being moved to another directory, and the controller knew that.
     disk.rename(Path::new("/a/t-0"), Path::new("/a/t-0.1-future")).unwrap();
-    is_whole(3);
-    is_whole(4);
+    is_complete(3);
+    is_complete(4);
 }
 
 #[test]
@@ -766,11 +766,11 @@ fn a_coordinator_is_notified_when_fewer_replicas_are_enough() {
     assert_eq!(replica.view().log.high_watermark, 0);
     let mut settings = (*replica.settings()).clone();
     settings.min_insync_replicas = 1;
-    let (tell, told) = std::sync::mpsc::channel();
-    node.manager.effects.on_coordinator_replicated(move |key| _ = tell.send(key));
+    let (report, reported) = std::sync::mpsc::channel();
+    node.manager.effects.on_coordinator_replicated(move |key| _ = report.send(key));
     replica.configure(settings);
     assert_eq!(replica.view().log.high_watermark, 1);
-    assert_eq!(told.recv_timeout(std::time::Duration::from_secs(120)), Ok((replica.topic_id, 0)));
+    assert_eq!(reported.recv_timeout(std::time::Duration::from_secs(120)), Ok((replica.topic_id, 0)));
 }
 
 #[test]
@@ -843,7 +843,7 @@ fn records_appended_after_a_truncation_are_dirty() {
 
 #[test]
 fn with_flush_messages_1_an_acknowledged_record_survives_a_power_cut_at_any_moment() {
-    let mut refused = 0;
+    let mut rejected = 0;
     for (seed, coordinator) in (0..24).flat_map(|seed| [(seed, false), (seed, true)]) {
         let (disk, node, replica) = start_leader(&["log.flush.interval.messages=1"], 1);
         disk.stop_at(disk.ops() + seed % 6);
@@ -852,7 +852,7 @@ fn with_flush_messages_1_an_acknowledged_record_survives_a_power_cut_at_any_mome
             let result = if coordinator { replica.append_now(None, work).0 } else { node.append(&replica) };
             match result {
                 Ok(info) => acknowledged = info.last_offset + 1,
-                Err(_) => refused += 1,
+                Err(_) => rejected += 1,
             }
         }
         drop(node);
@@ -860,11 +860,11 @@ fn with_flush_messages_1_an_acknowledged_record_survives_a_power_cut_at_any_mome
         let replica = start(&disk, &[]).lead(7, 1).unwrap();
         assert!(end_of(&replica) >= acknowledged, "seed {seed}: {} < {acknowledged}", end_of(&replica));
     }
-    assert!(refused > 0, "no append was interrupted by a power failure");
+    assert!(rejected > 0, "no append was interrupted by a power failure");
 }
 
 #[test]
-fn a_coordinators_record_is_synced_later_if_the_process_lacks_descriptors() {
+fn a_coordinators_record_is_synced_later_if_the_process_is_out_of_descriptors() {
     let mut put_off = 0;
     for left in 0..8 {
         let (disk, _node, replica) = start_leader(&["log.flush.interval.messages=1"], 0);
@@ -987,7 +987,7 @@ fn a_deletion_spares_a_directory_whose_owner_cannot_be_read() {
     let (disk, node, _) = start_leader(&[], 1);
     // Two topics share a path, as they do on a file system that ignores case.
     let known = KnownLog { is_new: true, ..KnownLog::default() };
-    let failed = FailedLog { topic: "t".into(), known, was_open: false, lacked: false };
+    let failed = FailedLog { topic: "t".into(), known, was_open: false, is_shortage: false };
     node.manager.failed.write().insert((id_of(8), 0), failed);
     disk.set_descriptors(Some(0));
     node.delete(8);

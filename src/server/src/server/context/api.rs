@@ -42,7 +42,7 @@ pub struct Api {
 }
 
 /// Makes the response to a request that fails as a whole.
-pub type Refuse = fn(&RequestContext, Bytes, ApiError) -> Reply;
+pub type Reject = fn(&RequestContext, Bytes, ApiError) -> Reply;
 
 /// The permissions that an API needs.
 #[derive(Clone, Copy, Debug)]
@@ -50,7 +50,7 @@ pub enum Permissions {
     Everybody,
     /// This permission on the cluster. The function builds the response for a caller without it, and the handler does
     /// not run.
-    Cluster(Operation, Refuse),
+    Cluster(Operation, Reject),
     /// The handler checks these permissions for each resource, and checks no others.
     Asked(&'static [(Operation, ResourceType)]),
 }
@@ -64,11 +64,11 @@ pub enum Forwarding {
     /// The broker forwards the request, with this timeout in milliseconds. If no controller responds,
     /// [`Permissions::Cluster`] makes the response.
     Within(i32),
-    /// Forwarding depends on the request. Without a `timeout_ms` the broker runs the handler; `refuse` builds the
+    /// Forwarding depends on the request. Without a `timeout_ms` the broker runs the handler; `reject` builds the
     /// response if no controller responds.
     PerRequest {
         timeout_ms: fn(&RequestContext, &Bytes) -> Option<i32>,
-        refuse: Refuse,
+        reject: Reject,
     },
 }
 

@@ -114,7 +114,7 @@ async fn finish(
 ) -> Vec<AddPartitionsToTxnTopicResult> {
     let count = topics.iter().map(|topic| topic.partitions.len()).sum();
     let errors = match begun {
-        Ok(submitted) => partition_errors(submitted.answer().await.and_then(|response| response), count),
+        Ok(submitted) => partition_errors(submitted.response().await.and_then(|response| response), count),
         Err(errors) => errors,
     };
     let mut codes = errors.into_iter().map(|error| producer_code(context, error, 2));

@@ -27,7 +27,7 @@ async fn handle(context: RequestContext, request: AlterConfigsRequest) -> AlterC
             })
             .collect(),
     });
-    let results = alter(&context, Form::Whole, alterations.collect(), request.validate_only).await;
+    let results = alter(&context, Form::Complete, alterations.collect(), request.validate_only).await;
     let responses = results.into_iter().map(|(resource, error)| {
         AlterConfigsResourceResponse::default()
             .with_error_code(error.error.code())

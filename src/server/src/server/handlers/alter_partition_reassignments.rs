@@ -5,8 +5,8 @@
 //! Versions
 //! - 1: whether the replication factor may change (KIP-860).
 
-use super::{Forwarding, RequestContext, failure_of, refusals, text, topic_name, typed_api};
-use crate::server::dispatch::{peek, refused};
+use super::{Forwarding, RequestContext, failure_of, rejections, text, topic_name, typed_api};
+use crate::server::dispatch::{peek, rejected};
 use ottla_metadata::requests::{AlterPartitionReassignments, Request, Response};
 use ottla_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
@@ -17,8 +17,8 @@ typed_api!("AlterPartitionReassignments", 0..=1, AlterPartitionReassignmentsRequ
 
 const FORWARDING: Forwarding = Forwarding::PerRequest {
     timeout_ms: |context, body| Some(peek::<AlterPartitionReassignmentsRequest>(context, body)?.timeout_ms),
-    refuse: |context, body, error| {
-        refused(context, body, |request| refusals::alter_partition_reassignments(context, request, error))
+    reject: |context, body, error| {
+        rejected(context, body, |request| rejections::alter_partition_reassignments(context, request, error))
     },
 };
 

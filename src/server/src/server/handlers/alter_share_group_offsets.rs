@@ -39,7 +39,7 @@ async fn alter(context: &RequestContext, request: &AlterShareGroupOffsetsRequest
     budget.admit_group(group_id).await?;
     let image = node.metadata.image_full();
     // If a partition is named twice, the last offset counts.
-    let mut refused = Vec::new();
+    let mut rejected = Vec::new();
     let mut taken = Vec::new();
     let mut offsets = BTreeMap::new();
     for asked in &request.topics {
@@ -47,7 +47,7 @@ async fn alter(context: &RequestContext, request: &AlterShareGroupOffsetsRequest
         let topic_id = topic.map_or(ZERO_UUID, |topic| topic.id);
         let allowed = context.authorize(AclOperation::Read, Resource::Topic(&asked.topic_name));
         let found = allowed.and(topic.ok_or(KafkaError::UnknownTopicOrPartition));
-        let mut answer =
+        let mut response =
             Topic::default().with_topic_name(topic_name(asked.topic_name.to_string())).with_topic_id(topic_id);
         for partition in &asked.partitions {
             let mut result = Partition::default().with_partition_index(partition.partition_index);
@@ -57,12 +57,12 @@ async fn alter(context: &RequestContext, request: &AlterShareGroupOffsetsRequest
                 Ok(_) => _ = offsets.insert((topic_id, partition.partition_index), partition.start_offset),
                 Err(error) => fail(&mut result, with_default_message(error)),
             }
-            answer.partitions.push(result);
+            response.partitions.push(result);
         }
         if found.is_ok() {
-            taken.push(answer);
-        } else if !answer.partitions.is_empty() {
-            refused.push(answer);
+            taken.push(response);
+        } else if !response.partitions.is_empty() {
+            rejected.push(response);
         }
     }
     let starts = Vec::from_iter(offsets.into_iter().map(|((topic_id, partition), offset)| Start {
@@ -80,8 +80,8 @@ async fn alter(context: &RequestContext, request: &AlterShareGroupOffsetsRequest
             }
         }
     }
-    refused.append(&mut taken);
-    Ok(refused)
+    rejected.append(&mut taken);
+    Ok(rejected)
 }
 
 /// Sets the start offsets, and returns the failure of each, if any.

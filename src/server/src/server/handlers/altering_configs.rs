@@ -8,7 +8,7 @@
 use super::{RequestContext, extra_settings, failure_of, owner_of_config, with_default_message};
 use crate::node::Node;
 use crate::node::configs::DynamicMaps;
-use crate::telemetry::loggers::{PROCESS, Refused};
+use crate::telemetry::loggers::{PROCESS, Rejected};
 use ottla_base::config::BrokerConfig;
 use ottla_base::config::dynamic::{self, BrokerResource, Change};
 use ottla_base::errors::{ApiError, KafkaError};
@@ -45,7 +45,7 @@ pub struct RequestedChange {
 pub enum Form {
     Incremental,
     /// A key that is not named goes back to its default.
-    Whole,
+    Complete,
 }
 
 /// Applies the changes, and returns the result for each resource.
@@ -72,7 +72,7 @@ async fn alter_at_controller(
 ) -> Vec<(ConfigResource, ApiError)> {
     let mut asked = Vec::with_capacity(alterations.len());
     let node = context.node();
-    let mut answered = Vec::new();
+    let mut returned = Vec::new();
     let topics = alterations.iter().map(|it| &it.resource).filter(|it| it.resource_type == ConfigResource::TOPIC);
     let repeated = duplicates(topics.map(|topic| topic.name.as_str()));
     let mut reported = BTreeSet::new();
@@ -82,20 +82,20 @@ async fn alter_at_controller(
             // Strict mode could reject just one of the entries, and the controller would then see no duplicate.
             _ if resource.resource_type == ConfigResource::TOPIC && repeated.contains(resource.name.as_str()) => {
                 if reported.insert(resource) {
-                    answered.push((resource.clone(), invalid("Duplicate resource.")));
+                    returned.push((resource.clone(), invalid("Duplicate resource.")));
                 }
             }
             _ if resource.resource_type != ConfigResource::BROKER_LOGGER => match admit(context, alteration) {
                 Ok(()) => asked.push(alteration),
-                Err(error) => answered.push((resource.clone(), error)),
+                Err(error) => returned.push((resource.clone(), error)),
             },
             Form::Incremental => {
                 let allowed =
                     context.authorize(Operation::ClusterAction, Resource::Cluster).map_err(with_default_message);
                 let altered = allowed.and_then(|()| alter_logger(node, alteration, validate_only));
-                answered.push((resource.clone(), altered.err().unwrap_or(ApiError::NONE)));
+                returned.push((resource.clone(), altered.err().unwrap_or(ApiError::NONE)));
             }
-            Form::Whole => answered.push((resource.clone(), invalid("Unexpected resource type BROKER_LOGGER."))),
+            Form::Complete => returned.push((resource.clone(), invalid("Unexpected resource type BROKER_LOGGER."))),
         }
     }
     let via = if context.forwarded.is_some() { Via::Broker } else { Via::ControllerListener };
@@ -110,7 +110,7 @@ async fn alter_at_controller(
             return alterations.iter().map(|a| (a.resource.clone(), error.clone())).collect();
         }
     };
-    results.extend(answered);
+    results.extend(returned);
     results
 }
 
@@ -174,8 +174,8 @@ async fn alter_at_broker(
             },
         }
     }
-    let unanswered = ApiError::bare(KafkaError::UnknownServerError);
-    alterations.iter().map(|a| results.get(&a.resource).unwrap_or(&unanswered).clone()).collect()
+    let no_response = ApiError::bare(KafkaError::UnknownServerError);
+    alterations.iter().map(|a| results.get(&a.resource).unwrap_or(&no_response).clone()).collect()
 }
 
 /// The next step for a resource.
@@ -201,8 +201,8 @@ async fn check(
     if names.len() < changes.len() {
         return Err(invalid("Error due to duplicate config keys"));
     }
-    let lacks_value = |c: &&RequestedChange| c.op != DELETE && c.value.is_none();
-    let nulls: Vec<&str> = changes.iter().filter(lacks_value).map(|c| c.name.as_str()).collect();
+    let is_value_missing = |c: &&RequestedChange| c.op != DELETE && c.value.is_none();
+    let nulls: Vec<&str> = changes.iter().filter(is_value_missing).map(|c| c.name.as_str()).collect();
     if !nulls.is_empty() {
         return Err(invalid(format!("Null value not supported for : {}", nulls.join(", "))));
     }
@@ -217,7 +217,7 @@ async fn check(
             let security = Arc::clone(&node.security);
             let checked = tokio::task::spawn_blocking(move || security.check(&config, &named)).await;
             let checked = checked.map_err(|_| ApiError::bare(KafkaError::UnknownServerError))?;
-            checked.map(|()| Next::Controller).map_err(|error| invalid(dynamic::refused_by_part(error).0))
+            checked.map(|()| Next::Controller).map_err(|error| invalid(dynamic::rejected_by_part(error).0))
         }
         ConfigResource::BROKER_LOGGER if form == Form::Incremental => {
             authorize(context, resource).map_err(|error| ApiError::bare(error.error))?;
@@ -232,9 +232,9 @@ fn alter_logger(node: &Node, alteration: &Alteration, validate_only: bool) -> Re
     check_logger_owner(node.id, &alteration.resource.name)?;
     let changes: Vec<(&str, i8, Option<&str>)> =
         alteration.changes.iter().map(|c| (c.name.as_str(), c.op, c.value.as_deref())).collect();
-    PROCESS.alter(&changes, validate_only).map_err(|refused| match refused {
-        Refused(KafkaError::UnknownServerError, _) => ApiError::bare(KafkaError::UnknownServerError),
-        Refused(error, text) => ApiError::new(error, text),
+    PROCESS.alter(&changes, validate_only).map_err(|rejected| match rejected {
+        Rejected(KafkaError::UnknownServerError, _) => ApiError::bare(KafkaError::UnknownServerError),
+        Rejected(error, text) => ApiError::new(error, text),
     })
 }
 
@@ -265,10 +265,10 @@ fn check_broker(node: &Node, form: Form, alteration: &Alteration) -> Result<(Bro
         BrokerResource::Own => &stored.broker,
         BrokerResource::Cluster => &stored.cluster,
     };
-    let replaced = current.keys().filter(|_| form == Form::Whole);
+    let replaced = current.keys().filter(|_| form == Form::Complete);
     let named = alteration.changes.iter().map(|c| &c.name).chain(replaced).cloned().collect();
     let props = match form {
-        Form::Whole => alteration.changes.iter().map(|c| (c.name.clone(), value(c))).collect(),
+        Form::Complete => alteration.changes.iter().map(|c| (c.name.clone(), value(c))).collect(),
         Form::Incremental => {
             let mut props = dynamic::usable(current, resource);
             let mut changes = Vec::with_capacity(alteration.changes.len());
@@ -314,7 +314,7 @@ fn request(form: Form, asked: &[&Alteration], validate_only: bool, via: Via) -> 
             }
             Ok(Request::IncrementalAlterConfigs(IncrementalAlterConfigs { resources, validate_only, via }))
         }
-        Form::Whole => {
+        Form::Complete => {
             // The last value of each key counts. A key with a null value is treated as absent.
             let configs = |a: &Alteration| {
                 let last: BTreeMap<&str, Option<&str>> =

@@ -25,13 +25,13 @@ typed_api!("ApiVersions", 0..=5, ApiVersionsRequest, handle; everybody);
 async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVersionsResponse {
     let node = context.node();
     let version = context.version();
-    let refused = |error: KafkaError| ApiVersionsResponse { error_code: error.code(), ..Default::default() };
+    let rejected = |error: KafkaError| ApiVersionsResponse { error_code: error.code(), ..Default::default() };
     if version >= 3 {
         let name = request.client_software_name.as_str();
         let software_version = request.client_software_version.as_str();
         let is_half_named = request.cluster_id.is_some() != (request.node_id != -1);
         if is_half_named || !is_valid_software(name) || !is_valid_software(software_version) {
-            return refused(KafkaError::InvalidRequest);
+            return rejected(KafkaError::InvalidRequest);
         }
         // Keep the software name and version from the connection's first request.
         let _ = context.connection.software.set((name.to_owned(), software_version.to_owned()));
@@ -40,12 +40,12 @@ async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVers
         && !context.connection.is_controller
         && (cluster_id.as_str() != node.cluster_id || request.node_id != node.id)
     {
-        return refused(KafkaError::RebootstrapRequired);
+        return rejected(KafkaError::RebootstrapRequired);
     }
     let listener = context.connection.listener_type();
     let release = context.connection.as_version();
     if let Some(own) = context.own.as_ref().filter(|_| context.caller().is_some()) {
-        own.told.lock().has_same_authorizer = own.asked.authorizer == node.security.authorizer_settings();
+        own.returned.lock().has_same_authorizer = own.asked.authorizer == node.security.authorizer_settings();
     }
     let of_kafka = node.controller.apis_of_kafka();
     let served = context.connection.apis.iter().filter(|api| api.is_served_on(listener));

@@ -29,7 +29,7 @@ async fn handle(context: RequestContext, request: BrokerHeartbeatRequest) -> Bro
     match decide_for_broker(&context, asked, TIMEOUT_MS).await {
         Ok(Response::BrokerHeartbeat(reply)) => {
             response.is_caught_up = reply.is_caught_up;
-            context.own.iter().for_each(|own| own.told.lock().compares_logs = reply.compares_logs);
+            context.own.iter().for_each(|own| own.returned.lock().compares_logs = reply.compares_logs);
             response.is_fenced = reply.is_fenced;
             response.should_shut_down = reply.should_shut_down;
         }

@@ -46,7 +46,7 @@ async fn handle(context: RequestContext, request: ConsumerGroupDescribeRequest) 
                 is_denied,
             );
         };
-        context.node().groups.make_answer(steps, add).await;
+        context.node().groups.make_response(steps, add).await;
     }
     groups
 }

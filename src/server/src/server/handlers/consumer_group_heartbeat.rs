@@ -81,7 +81,7 @@ async fn ask(
     };
     let heartbeat = GroupRequest::ConsumerHeartbeat(context.group_context(), Box::new(heartbeat));
     match intercept::ask_as_member(context, group_id, heartbeat).await {
-        Ok(GroupResponse::ConsumerHeartbeat(answer)) => answer,
+        Ok(GroupResponse::ConsumerHeartbeat(response)) => response,
         Ok(_) => Err(ApiError::bare(KafkaError::UnknownServerError)),
         Err(error) => Err(ApiError::bare(error)),
     }
@@ -92,7 +92,7 @@ async fn ask(
 async fn fault_of(context: &RequestContext, regex: String) -> Result<Option<&'static str>, ApiError> {
     let busy = || ApiError::bare(KafkaError::CoordinatorLoadInProgress);
     let _turn = context.node().groups.turn_to_match().await.ok_or_else(busy)?;
-    tokio::task::spawn_blocking(move || re2::whole_topic(&regex).err()).await.map_err(|_| busy())
+    tokio::task::spawn_blocking(move || re2::full_topic_match(&regex).err()).await.map_err(|_| busy())
 }
 
 /// Resolves the patterns to topics. If that fails, a later heartbeat tries again.
@@ -104,7 +104,7 @@ async fn match_patterns(mut context: RequestContext, group_id: String, patterns:
     let matching = tokio::task::spawn_blocking(move || {
         let image = context.node().metadata.latest();
         let matched = |pattern: String| {
-            let regex = re2::whole_topic(&pattern).ok();
+            let regex = re2::full_topic_match(&pattern).ok();
             let names = image
                 .topics()
                 .map(|topic| &*topic.name)

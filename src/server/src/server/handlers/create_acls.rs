@@ -4,7 +4,7 @@
 //! - The controller decides, and this node applies the change before it responds. Without an authorizer, the error is
 //!   SECURITY_DISABLED.
 
-use super::{Forwarding, RequestContext, failure_of, refusals, text, typed_api};
+use super::{Forwarding, RequestContext, failure_of, rejections, text, typed_api};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_controller::{Request, Response};
 use ottla_metadata::acl::{Acl, Operation, PatternType, Permission, ResourceType};
@@ -49,6 +49,6 @@ async fn handle(context: RequestContext, request: CreateAclsRequest) -> CreateAc
         Ok(Response::CreateAcls(results)) => {
             CreateAclsResponse::default().with_results(results.into_iter().map(result).collect())
         }
-        other => refusals::create_acls(&context, request, failure_of(other)),
+        other => rejections::create_acls(&context, request, failure_of(other)),
     }
 }

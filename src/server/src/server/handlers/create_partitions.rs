@@ -4,8 +4,8 @@
 //! - Decided by the controller; the response waits until this node leads its new partitions.
 
 use super::mutations::Mutations;
-use super::{Forwarding, RequestContext, failure_of, refusals, take_denied, text, topic_name, typed_api};
-use crate::server::dispatch::{peek, refused};
+use super::{Forwarding, RequestContext, failure_of, rejections, take_denied, text, topic_name, typed_api};
+use crate::server::dispatch::{peek, rejected};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_controller::duplicates;
 use ottla_metadata::acl::{Operation, Resource};
@@ -17,8 +17,8 @@ typed_api!("CreatePartitions", 0..=3, CreatePartitionsRequest, handle, FORWARDIN
 
 const FORWARDING: Forwarding = Forwarding::PerRequest {
     timeout_ms: |context, body| Some(peek::<CreatePartitionsRequest>(context, body)?.timeout_ms),
-    refuse: |context, body, error| {
-        refused(context, body, |request| refusals::create_partitions(request, error.error.code()))
+    reject: |context, body, error| {
+        rejected(context, body, |request| rejections::create_partitions(request, error.error.code()))
     },
 };
 
@@ -42,7 +42,7 @@ async fn handle(context: RequestContext, request: CreatePartitionsRequest) -> Cr
     asked.topics.retain(|topic| !repeated.contains(topic.name.as_str()));
     let denied =
         take_denied(&mut asked.topics, |topic| context.authorize(Operation::Alter, Resource::Topic(&topic.name)));
-    let mut refused: Vec<_> = denied.into_iter().map(|(topic, error)| (topic.name, ApiError::bare(error))).collect();
+    let mut rejected: Vec<_> = denied.into_iter().map(|(topic, error)| (topic.name, ApiError::bare(error))).collect();
     if let Some(mut quota) = Mutations::of(&context, STRICT_SINCE) {
         let validated = CreatePartitions { validate_only: true, ..asked.clone() };
         if let Ok(Response::CreatePartitions(results)) =
@@ -54,7 +54,7 @@ async fn handle(context: RequestContext, request: CreatePartitionsRequest) -> Cr
                 let after = asked.topics.iter().find(|t| t.name == name).map_or(0, |t| t.count);
                 if let Err(error) = quota.record(usize::try_from(after).unwrap_or(0).saturating_sub(before)) {
                     asked.topics.retain(|t| t.name != name);
-                    refused.push((name, error));
+                    rejected.push((name, error));
                 }
             }
         }
@@ -68,11 +68,11 @@ async fn handle(context: RequestContext, request: CreatePartitionsRequest) -> Cr
             }
             other => {
                 let error = failure_of(other);
-                refused.clear();
+                rejected.clear();
                 request.topics.iter().map(|t| (t.name.to_string(), error.clone())).collect()
             }
         };
-    let results = results.into_iter().chain(refused).map(|(name, error)| {
+    let results = results.into_iter().chain(rejected).map(|(name, error)| {
         CreatePartitionsTopicResult::default()
             .with_name(topic_name(name))
             .with_error_code(error.error.code())

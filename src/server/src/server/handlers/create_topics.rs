@@ -8,10 +8,10 @@
 
 use super::mutations::Mutations;
 use super::{
-    Forwarding, RequestContext, extra_settings, failure_of, refusals, take_denied, text, topic_name, typed_api,
+    Forwarding, RequestContext, extra_settings, failure_of, rejections, take_denied, text, topic_name, typed_api,
 };
 use crate::node::configs::topic_entries;
-use crate::server::dispatch::{peek, refused};
+use crate::server::dispatch::{peek, rejected};
 use crate::server::faults::FaultTarget;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
@@ -26,7 +26,7 @@ typed_api!("CreateTopics", 2..=7, CreateTopicsRequest, handle, FORWARDING; Creat
 
 const FORWARDING: Forwarding = Forwarding::PerRequest {
     timeout_ms: |context, body| Some(peek::<CreateTopicsRequest>(context, body)?.timeout_ms),
-    refuse: |context, body, error| refused(context, body, |request| refusals::create_topics(&request, &error)),
+    reject: |context, body, error| rejected(context, body, |request| rejections::create_topics(&request, &error)),
 };
 
 /// From this version on clients are told that they exceed their quota.
@@ -77,7 +77,7 @@ async fn handle(context: RequestContext, request: CreateTopicsRequest) -> Create
     }
     let results = match node.controller.request_and_apply(Request::CreateTopics(asked), request.timeout_ms).await {
         Ok(Response::CreateTopics(results)) => results,
-        other => return refusals::create_topics(&request, &failure_of(other)),
+        other => return rejections::create_topics(&request, &failure_of(other)),
     };
     let image = node.metadata.image();
     let decided = results.into_iter().map(|r| {

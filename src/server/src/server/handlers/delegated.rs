@@ -42,13 +42,13 @@ pub fn encode(sender: &Sender, body: &Body) -> Option<Bytes> {
 /// Handles a delegated request. `body` is what follows the tag.
 pub(super) async fn handle(context: RequestContext, body: Bytes) -> Reply {
     let response = EnvelopeResponse::default();
-    context.reply(&match answer(&context, body).await {
-        Ok(answer) => response.with_response_data(Some(answer)),
+    context.reply(&match respond(&context, body).await {
+        Ok(reply) => response.with_response_data(Some(reply)),
         Err(error) => response.with_error_code(error.code()),
     })
 }
 
-async fn answer(context: &RequestContext, body: Bytes) -> Result<Bytes, KafkaError> {
+async fn respond(context: &RequestContext, body: Bytes) -> Result<Bytes, KafkaError> {
     context.authorize(Operation::ClusterAction, Resource::Cluster)?;
     context.authorize(Operation::Alter, Resource::Cluster)?;
     if *context.connection.listener != *context.node().config.inter_broker_listener {
@@ -58,5 +58,5 @@ async fn answer(context: &RequestContext, body: Bytes) -> Result<Bytes, KafkaErr
     memory_to_handle(&context.connection, body.decoded_bytes).ok_or(KafkaError::InvalidRequest)?;
     let request = EnvelopeRequest::decode(&mut body.repaired(), 0).map_err(|_| KafkaError::InvalidRequest)?;
     let caller = envelope::caller(&request)?;
-    envelope::answer(context, caller, request.request_data, |api| KEYS.contains(&api.key)).await
+    envelope::respond(context, caller, request.request_data, |api| KEYS.contains(&api.key)).await
 }

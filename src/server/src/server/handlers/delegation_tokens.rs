@@ -38,15 +38,15 @@ const TIMEOUT_MS: i32 = 60_000;
 // A request that fails the broker's checks is not forwarded: the handler rejects it.
 const FORWARD_CREATE: Forwarding = Forwarding::PerRequest {
     timeout_ms: |context, body| check_creation(context, &peek(context, body)?).is_ok().then_some(TIMEOUT_MS),
-    refuse: |context, _, it| context.reply(&CreateDelegationTokenResponse::default().with_error_code(it.error.code())),
+    reject: |context, _, it| context.reply(&CreateDelegationTokenResponse::default().with_error_code(it.error.code())),
 };
 const FORWARD_RENEW: Forwarding = Forwarding::PerRequest {
     timeout_ms: |context, _| requester(context).is_ok().then_some(TIMEOUT_MS),
-    refuse: |context, _, it| context.reply(&RenewDelegationTokenResponse::default().with_error_code(it.error.code())),
+    reject: |context, _, it| context.reply(&RenewDelegationTokenResponse::default().with_error_code(it.error.code())),
 };
 const FORWARD_EXPIRE: Forwarding = Forwarding::PerRequest {
     timeout_ms: |context, _| requester(context).is_ok().then_some(TIMEOUT_MS),
-    refuse: |context, _, it| context.reply(&ExpireDelegationTokenResponse::default().with_error_code(it.error.code())),
+    reject: |context, _, it| context.reply(&ExpireDelegationTokenResponse::default().with_error_code(it.error.code())),
 };
 
 /// Returns the caller, if it may deal with tokens.

@@ -4,7 +4,7 @@
 //! - The controller decides, and this node applies the change before it responds. Without an authorizer, the error is
 //!   SECURITY_DISABLED.
 
-use super::{Forwarding, RequestContext, create_acls, failure_of, refusals, text, typed_api};
+use super::{Forwarding, RequestContext, create_acls, failure_of, rejections, text, typed_api};
 use ottla_base::errors::ApiError;
 use ottla_controller::{Request, Response};
 use ottla_metadata::acl::{Acl, Filter};
@@ -23,7 +23,7 @@ async fn handle(context: RequestContext, request: DeleteAclsRequest) -> DeleteAc
         Ok(Response::DeleteAcls(results)) => {
             DeleteAclsResponse::default().with_filter_results(results.into_iter().map(result).collect())
         }
-        other => refusals::delete_acls(&context, request, failure_of(other)),
+        other => rejections::delete_acls(&context, request, failure_of(other)),
     }
 }
 

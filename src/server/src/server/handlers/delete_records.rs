@@ -8,7 +8,7 @@
 
 use super::{RequestContext, topic_name, typed_api};
 use crate::errors;
-use crate::remote::metadata_refusal;
+use crate::remote::metadata_rejection;
 use crate::replica::Replica;
 use crate::time::{self, Instant};
 use ottla_base::errors::KafkaError;
@@ -65,7 +65,7 @@ async fn handle(context: RequestContext, request: DeleteRecordsRequest) -> Delet
 /// has no field for it.
 async fn check_metadata_topic(context: &RequestContext) -> Result<(), KafkaError> {
     let node = context.node();
-    if let Some(why) = metadata_refusal(&node.metadata.latest(), node.remote.as_ref()).await {
+    if let Some(why) = metadata_rejection(&node.metadata.latest(), node.remote.as_ref()).await {
         // Write the reason only to the log, because it may name a topic that a web UI user must not see.
         if node.rejections.admit_warning(None, "DeleteRecords", &why) {
             tracing::warn!("Rejected a DeleteRecords request, and nothing was deleted. {why}");

@@ -31,22 +31,22 @@ async fn delete(context: &RequestContext, request: &DeleteShareGroupOffsetsReque
         return Err(ApiError::bare(KafkaError::InvalidGroupId));
     }
     let image = node.metadata.image_full();
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     let mut allowed = Vec::new();
     for name in request.topics.iter().map(|topic| &**topic.topic_name) {
         match context.authorize(AclOperation::Read, Resource::Topic(name)) {
             Ok(()) => allowed.push((name, image.topic(name).map(|topic| topic.id))),
-            Err(error) => answers.push(answer(name, ZERO_UUID, with_default_message(error))),
+            Err(error) => responses.push(topic_response(name, ZERO_UUID, with_default_message(error))),
         }
     }
     let ids = allowed.iter().filter_map(|(_, id)| *id).collect();
-    let Some(results) = share_groups::delete(node, group_id, Some(ids)).await? else { return Ok(answers) };
+    let Some(results) = share_groups::delete(node, group_id, Some(ids)).await? else { return Ok(responses) };
     let deleted = results.iter().filter(|(_, error)| error.is_none()).map(|(id, _)| *id).collect();
     share_groups::ask(node, group_id, Operation::Deleted(deleted)).await?;
     let mut with_offsets = BTreeSet::new();
     for (id, error) in results {
         let result = if error.is_none() { ApiError::NONE } else { with_default_message(error) };
-        answers.push(answer(image.topic_name(id).map_or("", |name| name), id, result));
+        responses.push(topic_response(image.topic_name(id).map_or("", |name| name), id, result));
         with_offsets.insert(id);
     }
     for (name, id) in allowed {
@@ -55,12 +55,12 @@ async fn delete(context: &RequestContext, request: &DeleteShareGroupOffsetsReque
             Some(_) => ApiError::new(KafkaError::UnknownTopicOrPartition, "There is no offset information to delete."),
             None => with_default_message(KafkaError::UnknownTopicOrPartition),
         };
-        answers.push(answer(name, ZERO_UUID, failure));
+        responses.push(topic_response(name, ZERO_UUID, failure));
     }
-    Ok(answers)
+    Ok(responses)
 }
 
-fn answer(name: &str, topic_id: Uuid, result: ApiError) -> Topic {
+fn topic_response(name: &str, topic_id: Uuid, result: ApiError) -> Topic {
     let topic = Topic::default().with_topic_name(topic_name(name)).with_topic_id(topic_id);
     topic.with_error_code(result.error.code()).with_error_message(result.message.map(text))
 }

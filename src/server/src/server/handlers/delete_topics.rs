@@ -9,9 +9,9 @@
 //! - 5: error text. 6: by topic id.
 
 use super::mutations::Mutations;
-use super::{Forwarding, RequestContext, refusals, text, topic_name, typed_api, with_default_message};
-use crate::remote::metadata_refusal;
-use crate::server::dispatch::{peek, refused};
+use super::{Forwarding, RequestContext, rejections, text, topic_name, typed_api, with_default_message};
+use crate::remote::metadata_rejection;
+use crate::server::dispatch::{peek, rejected};
 use crate::server::faults::FaultTarget;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, Uuid, ZERO_UUID};
@@ -29,8 +29,8 @@ const FORWARDING: Forwarding = Forwarding::PerRequest {
         let request = peek::<DeleteTopicsRequest>(context, body)?;
         (!needs_guard(context, &request)).then_some(request.timeout_ms)
     },
-    refuse: |context, body, error| {
-        refused(context, body, |request| refusals::delete_topics(request, error.error.code()))
+    reject: |context, body, error| {
+        rejected(context, body, |request| rejections::delete_topics(request, error.error.code()))
     },
 };
 
@@ -60,11 +60,11 @@ async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> Delete
     let mut response = DeleteTopicsResponse::default();
     let supplied_ids: BTreeSet<Uuid> = topics.iter().filter(|(name, _)| name.is_none()).map(|(_, id)| *id).collect();
     let mut invalid = take_invalid(&mut topics);
-    let mut refused = Vec::new();
+    let mut rejected = Vec::new();
     if !context.may(Operation::Delete, Resource::Cluster) {
         topics.retain(|(name, id)| {
             authorize(&context, name.as_deref(), *id)
-                .map_err(|(name, error)| refused.push((name, *id, with_default_message(error))))
+                .map_err(|(name, error)| rejected.push((name, *id, with_default_message(error))))
                 .is_ok()
         });
     }
@@ -73,17 +73,17 @@ async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> Delete
         let image = node.metadata.image();
         let known = name.as_deref().or(image.topic_name(*id).map(|name| &**name)).unwrap_or_default();
         let injected = context.injected(FaultTarget::Resource(Resource::Topic(known)));
-        injected.map_err(|error| refused.push((name.clone(), *id, with_default_message(error)))).is_ok()
+        injected.map_err(|error| rejected.push((name.clone(), *id, with_default_message(error)))).is_ok()
     });
     let is_metadata = |(name, id): &(Option<String>, Uuid)| {
         let image = node.metadata.latest();
         name.as_deref().or(image.topic_name(*id).map(|name| &**name)) == Some(REMOTE_LOG_METADATA_TOPIC)
     };
     if topics.iter().any(is_metadata)
-        && let Some(why) = metadata_refusal(&node.metadata.latest(), node.remote.as_ref()).await
+        && let Some(why) = metadata_rejection(&node.metadata.latest(), node.remote.as_ref()).await
     {
         let error = ApiError::new(KafkaError::PolicyViolation, why);
-        refused.extend(topics.extract_if(.., |it| is_metadata(it)).map(|(name, id)| (name, id, error.clone())));
+        rejected.extend(topics.extract_if(.., |it| is_metadata(it)).map(|(name, id)| (name, id, error.clone())));
     }
     if let Some(mut quota) = Mutations::of(&context, STRICT_SINCE) {
         let image = node.metadata.image();
@@ -93,12 +93,12 @@ async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> Delete
                 None => image.topic_by_id(*id),
             };
             let recorded = found.map_or(Ok(()), |topic| quota.record(topic.partitions.len()));
-            recorded.map_err(|error| refused.push((name.clone(), *id, error))).is_ok()
+            recorded.map_err(|error| rejected.push((name.clone(), *id, error))).is_ok()
         });
         response.throttle_time_ms = quota.throttle();
     }
     let asked = Request::DeleteTopics(DeleteTopics { topics: topics.clone() });
-    let answer = match node.controller.request_and_apply(asked, request.timeout_ms).await {
+    let reply = match node.controller.request_and_apply(asked, request.timeout_ms).await {
         Ok(Response::DeleteTopics(results)) => Ok(results),
         Ok(_) => Err(ApiError::bare(KafkaError::UnknownServerError)),
         Err(error) if error.error == KafkaError::TopicDeletionDisabled && version < 3 => {
@@ -106,18 +106,18 @@ async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> Delete
         }
         Err(error) => Err(error),
     };
-    let results: Vec<(Option<String>, Uuid, ApiError)> = match answer {
+    let results: Vec<(Option<String>, Uuid, ApiError)> = match reply {
         Ok(results) => results.into_iter().map(|r| (r.name, r.topic_id, r.error)).collect(),
         Err(error) => {
             // An error of the entire request, such as disabled deletion, takes precedence.
             invalid.iter_mut().for_each(|(.., own)| *own = error.clone());
             if matches!(error.error, KafkaError::TopicDeletionDisabled | KafkaError::InvalidRequest) {
-                refused.iter_mut().for_each(|(.., own)| *own = error.clone());
+                rejected.iter_mut().for_each(|(.., own)| *own = error.clone());
             }
             topics.into_iter().map(|(name, id)| (name, id, error.clone())).collect()
         }
     };
-    let responses = invalid.into_iter().chain(results).chain(refused).map(|(name, id, error)| {
+    let responses = invalid.into_iter().chain(results).chain(rejected).map(|(name, id, error)| {
         let mut out = DeletableTopicResult::default();
         out.name = match name {
             Some(name) => Some(topic_name(name)),
@@ -181,11 +181,11 @@ fn authorize(context: &RequestContext, name: Option<&str>, id: Uuid) -> Result<(
         return Err((None, KafkaError::UnknownTopicId));
     };
     let may_describe = context.may(Operation::Describe, Resource::Topic(known));
-    let told = (may_describe || name.is_some()).then(|| known.to_owned());
+    let returned = (may_describe || name.is_some()).then(|| known.to_owned());
     match context.authorize(Operation::Delete, Resource::Topic(known)) {
-        Ok(()) if !may_describe && name.is_some() => Err((told, KafkaError::TopicAuthorizationFailed)),
+        Ok(()) if !may_describe && name.is_some() => Err((returned, KafkaError::TopicAuthorizationFailed)),
         Ok(()) => Ok(()),
-        Err(_) if may_describe && image.topic(known).is_none() => Err((told, KafkaError::UnknownTopicOrPartition)),
-        Err(error) => Err((told, error)),
+        Err(_) if may_describe && image.topic(known).is_none() => Err((returned, KafkaError::UnknownTopicOrPartition)),
+        Err(error) => Err((returned, error)),
     }
 }

@@ -4,7 +4,7 @@
 //! - The ACLs come from this node's metadata. Without an authorizer, the error is SECURITY_DISABLED, as in Kafka.
 //!   Clients probe for that error.
 
-use super::{RequestContext, refusals, text, typed_api};
+use super::{RequestContext, rejections, text, typed_api};
 use crate::server::intercept::{Access, View};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_metadata::acl::{Acl, Filter};
@@ -17,7 +17,7 @@ typed_api!("DescribeAcls", 1..=3, DescribeAclsRequest, handle; Describe Cluster 
 async fn handle(context: RequestContext, request: DescribeAclsRequest) -> DescribeAclsResponse {
     if context.node().security.authorization.is_none() {
         let error = ApiError::new(KafkaError::SecurityDisabled, "No Authorizer is configured on the broker");
-        return refusals::describe_acls(&context, request, error);
+        return rejections::describe_acls(&context, request, error);
     }
     let texts = [request.resource_name_filter, request.principal_filter, request.host_filter]
         .map(|it| it.map(|it| it.to_string()));

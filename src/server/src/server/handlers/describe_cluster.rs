@@ -28,7 +28,7 @@ async fn handle(context: RequestContext, request: DescribeClusterRequest) -> Des
     let has_registrations =
         || context.node().metadata.image().metadata_version().is_some_and(|v| v.is_controller_registration_supported());
     if own_type == CONTROLLERS && !has_registrations() {
-        return refusal(
+        return rejection(
             KafkaError::UnsupportedVersion,
             "Direct-to-controller communication is not supported with the current MetadataVersion.".into(),
         );
@@ -36,9 +36,11 @@ async fn handle(context: RequestContext, request: DescribeClusterRequest) -> Des
     if own_type == CONTROLLERS
         && let Err(error) = context.authorize(Operation::Alter, Resource::Cluster)
     {
-        return refusal(
+        return rejection(
             error,
-            crate::server::dispatch::lacks("DescribeCluster", Operation::Alter, error).message.unwrap_or_default(),
+            crate::server::dispatch::missing_permission("DescribeCluster", Operation::Alter, error)
+                .message
+                .unwrap_or_default(),
         );
     }
     let endpoint_type = if context.version() >= 1 { request.endpoint_type } else { BROKERS };
@@ -48,14 +50,14 @@ async fn handle(context: RequestContext, request: DescribeClusterRequest) -> Des
         BROKERS => "BROKER",
         CONTROLLERS => "CONTROLLER",
         other => {
-            return refusal(coded(KafkaError::UnsupportedEndpointType), format!("Unsupported endpoint type {other}"));
+            return rejection(coded(KafkaError::UnsupportedEndpointType), format!("Unsupported endpoint type {other}"));
         }
     };
     if endpoint_type != own_type {
         let text = format!(
             "The request was sent to an endpoint of type {own_name}, but we wanted an endpoint of type {asked_name}"
         );
-        return refusal(coded(KafkaError::MismatchedEndpointType), text);
+        return rejection(coded(KafkaError::MismatchedEndpointType), text);
     }
     let mut response = if own_type == CONTROLLERS { controllers(&context).await } else { brokers(&context, &request) };
     response.endpoint_type = own_type;
@@ -65,7 +67,7 @@ async fn handle(context: RequestContext, request: DescribeClusterRequest) -> Des
     response
 }
 
-fn refusal(error: KafkaError, message: String) -> DescribeClusterResponse {
+fn rejection(error: KafkaError, message: String) -> DescribeClusterResponse {
     DescribeClusterResponse::default()
         .with_error_code(error.code())
         .with_error_message(Some(text(message)))

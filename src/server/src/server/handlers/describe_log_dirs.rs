@@ -57,7 +57,7 @@ fn describe(context: &RequestContext, request: &DescribeLogDirsRequest) -> Descr
             });
         }
     }
-    let tells_cordoned = context
+    let reports_cordoned = context
         .node()
         .metadata
         .image()
@@ -68,18 +68,18 @@ fn describe(context: &RequestContext, request: &DescribeLogDirsRequest) -> Descr
         // Report the absolute path, which is what AlterReplicaLogDirs expects.
         let name = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
         let mut out = DescribeLogDirsResult { log_dir: text(name.to_string_lossy()), ..Default::default() };
-        let room = match (dirs.is_offline(index), context.version()) {
+        let space = match (dirs.is_offline(index), context.version()) {
             (true, _) => None,
             (false, ..4) => Some((out.total_bytes, out.usable_bytes)),
-            (false, _) => room(path),
+            (false, _) => disk_space(path),
         };
-        let Some((total, usable)) = room else {
+        let Some((total, usable)) = space else {
             out.error_code = KafkaError::KafkaStorageError.code();
             return out;
         };
         out.total_bytes = total;
         out.usable_bytes = usable;
-        out.is_cordoned = tells_cordoned && dirs.is_cordoned(index);
+        out.is_cordoned = reports_cordoned && dirs.is_cordoned(index);
         let topics = topics.into_iter().map(|(name, mut partitions)| {
             partitions.sort_by_key(|p| p.partition_index);
             DescribeLogDirsTopic { name: text(&*name), partitions }
@@ -101,7 +101,7 @@ fn partition(replica: &Replica) -> DescribeLogDirsPartition {
 }
 
 /// Returns the total and the usable bytes of the volume, or `None` if the query fails.
-fn room(path: &Path) -> Option<(i64, i64)> {
+fn disk_space(path: &Path) -> Option<(i64, i64)> {
     let space = ottla_os::file::space(path).ok()?;
     let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
     Some((signed(space.total_bytes), signed(space.usable_bytes)))

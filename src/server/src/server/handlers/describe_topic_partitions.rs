@@ -38,13 +38,13 @@ async fn handle(context: RequestContext, request: DescribeTopicPartitionsRequest
         && ((!all && !names.contains(cursor_topic)) || cursor.partition_index < 0)
     {
         return response.with_topics(
-            request.topics.iter().map(|t| refused(t.name.as_str(), KafkaError::InvalidRequest)).collect(),
+            request.topics.iter().map(|t| rejected(t.name.as_str(), KafkaError::InvalidRequest)).collect(),
         );
     }
     if names.contains("") {
         // Kafka throws an exception when it computes the authorized operations of a topic without a name.
         response.topics =
-            request.topics.iter().map(|t| refused(t.name.as_str(), KafkaError::UnknownServerError)).collect();
+            request.topics.iter().map(|t| rejected(t.name.as_str(), KafkaError::UnknownServerError)).collect();
         return response;
     }
     let mut denied = Vec::new();
@@ -52,7 +52,7 @@ async fn handle(context: RequestContext, request: DescribeTopicPartitionsRequest
         true => context.may(Operation::Describe, Resource::Topic(name)),
         false => {
             let allowed = context.authorize(Operation::Describe, Resource::Topic(name));
-            allowed.map_err(|error| denied.push(refused(name, error))).is_ok()
+            allowed.map_err(|error| denied.push(rejected(name, error))).is_ok()
         }
     });
     let limit = node.config.max_request_partition_size_limit.min(request.response_partition_limit).max(1) as usize;
@@ -110,7 +110,7 @@ fn cursor(topic: &str, partition: i32) -> Cursor {
 }
 
 /// Builds a topic's entry as Kafka does after an exception, when it marks no topic as internal.
-fn refused(name: &str, error: KafkaError) -> DescribeTopicPartitionsResponseTopic {
+fn rejected(name: &str, error: KafkaError) -> DescribeTopicPartitionsResponseTopic {
     let topic = error_topic(name, error);
     topic.with_is_internal(false)
 }

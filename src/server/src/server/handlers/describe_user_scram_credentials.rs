@@ -25,7 +25,7 @@ async fn handle(
 ) -> DescribeUserScramCredentialsResponse {
     if context.connection.is_controller {
         let error = ApiError::bare(KafkaError::UnknownServerError);
-        return super::refusals::describe_user_scram_credentials(&context, request, error);
+        return super::rejections::describe_user_scram_credentials(&context, request, error);
     }
     let users = request.users.unwrap_or_default();
     let users: Vec<&str> = users.iter().map(|user| user.name.as_str()).collect();

@@ -6,8 +6,8 @@
 //! Versions
 //! - 0 knows preferred elections only. 1: unclean elections, top-level error.
 
-use super::{Forwarding, RequestContext, failure_of, refusals, text, topic_name, typed_api};
-use crate::server::dispatch::{peek, refused};
+use super::{Forwarding, RequestContext, failure_of, rejections, text, topic_name, typed_api};
+use crate::server::dispatch::{peek, rejected};
 use ottla_metadata::requests::{ElectLeaders, Request, Response};
 use ottla_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use ottla_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
@@ -16,7 +16,9 @@ typed_api!("ElectLeaders", 0..=2, ElectLeadersRequest, handle, FORWARDING; Alter
 
 const FORWARDING: Forwarding = Forwarding::PerRequest {
     timeout_ms: |context, body| Some(peek::<ElectLeadersRequest>(context, body)?.timeout_ms),
-    refuse: |context, body, error| refused(context, body, |request| refusals::elect_leaders(context, request, error)),
+    reject: |context, body, error| {
+        rejected(context, body, |request| rejections::elect_leaders(context, request, error))
+    },
 };
 
 async fn handle(context: RequestContext, request: ElectLeadersRequest) -> ElectLeadersResponse {
@@ -25,7 +27,7 @@ async fn handle(context: RequestContext, request: ElectLeadersRequest) -> ElectL
     let asked = Request::ElectLeaders(ElectLeaders { election_type: request.election_type, topic_partitions });
     let results = match context.node().controller.request_and_apply(asked, request.timeout_ms).await {
         Ok(Response::ElectLeaders(results)) => results,
-        other => return refusals::elect_leaders(&context, request, failure_of(other)),
+        other => return rejections::elect_leaders(&context, request, failure_of(other)),
     };
     let replica_election_results = results.into_iter().map(|(topic, partitions)| {
         let partition_result = partitions.into_iter().map(|(index, error)| {

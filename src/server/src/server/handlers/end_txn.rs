@@ -8,7 +8,7 @@
 use super::{RequestContext, producer_code, typed_api};
 use crate::server::intercept;
 use ottla_coordinator::runtime::TransactionResult;
-use ottla_coordinator::transaction::api::{Answer, EPOCH_BUMP_VERSION, Operation};
+use ottla_coordinator::transaction::api::{EPOCH_BUMP_VERSION, Operation, OperationOutcome};
 use ottla_metadata::acl::{self, Resource};
 use ottla_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId};
 use ottla_storage::log::Producer;
@@ -26,7 +26,9 @@ async fn handle(context: RequestContext, request: EndTxnRequest) -> EndTxnRespon
         return response.with_error_code(error.code());
     }
     match intercept::end_transaction(&context, &request.transactional_id, operation).await {
-        Ok(Answer::Producer(next)) => response.with_producer_id(ProducerId(next.id)).with_producer_epoch(next.epoch),
+        Ok(OperationOutcome::Producer(next)) => {
+            response.with_producer_id(ProducerId(next.id)).with_producer_epoch(next.epoch)
+        }
         Ok(_) => response,
         Err(error) => response.with_error_code(producer_code(&context, error, 2)),
     }

@@ -33,21 +33,21 @@ const MEMORY_WAIT_MAX: Duration = Duration::from_secs(5);
 
 async fn handle(context: RequestContext, request: EnvelopeRequest) -> EnvelopeResponse {
     let mut response = EnvelopeResponse::default();
-    let answered = async {
+    let responded = async {
         // An Ottla broker finds the active controller itself, so its request must not be forwarded without its
         // knowledge.
         if context.own.is_some() && !context.node().controller.is_own_active() {
             return Err(KafkaError::NotController);
         }
-        answer(&context, caller(&request)?, request.request_data.clone(), Api::is_forwardable).await
+        respond(&context, caller(&request)?, request.request_data.clone(), Api::is_forwardable).await
     };
-    match answered.await {
-        Ok(answer) => response.response_data = Some(answer),
+    match responded.await {
+        Ok(reply) => response.response_data = Some(reply),
         Err(error) => response.error_code = error.code(),
     }
     if let Some(own) = &context.own {
         // The applied offset covers the decision, because handlers wait until this node has applied it.
-        own.told.lock().offset = Some(context.node().metadata.applied());
+        own.returned.lock().offset = Some(context.node().metadata.applied());
     }
     response
 }
@@ -71,7 +71,7 @@ pub(super) fn caller(request: &EnvelopeRequest) -> Result<Caller, KafkaError> {
 }
 
 /// Runs the request in `frame` for `caller`, if `is_served` accepts its API.
-pub(super) async fn answer(
+pub(super) async fn respond(
     context: &RequestContext,
     caller: Caller,
     frame: Bytes,
@@ -103,17 +103,17 @@ pub(super) async fn answer(
     context.connection.throttle_ms.store(0, Ordering::Relaxed);
     // Strip the frame's size prefix, which is not part of an Envelope's response.
     match reply {
-        Reply::Frame(answer) => Ok(answer.slice(answer.len().min(4)..)),
+        Reply::Frame(response) => Ok(response.slice(response.len().min(4)..)),
         Reply::Parts(parts) => {
-            let mut answer = BytesMut::new();
+            let mut response = BytesMut::new();
             for part in parts {
                 match part {
-                    crate::server::output::Part::Bytes(bytes) => answer.extend_from_slice(&bytes),
+                    crate::server::output::Part::Bytes(bytes) => response.extend_from_slice(&bytes),
                     crate::server::output::Part::FileRange { .. } => return Err(KafkaError::InvalidRequest),
                 }
             }
-            let answer = answer.freeze();
-            Ok(answer.slice(answer.len().min(4)..))
+            let response = response.freeze();
+            Ok(response.slice(response.len().min(4)..))
         }
         Reply::Nothing | Reply::Close(_) => Err(KafkaError::InvalidRequest),
     }

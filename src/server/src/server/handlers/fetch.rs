@@ -123,7 +123,7 @@ async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
         },
     };
     if !(0..=1).contains(&request.isolation_level) {
-        return refused(&context, &request, KafkaError::UnknownServerError);
+        return rejected(&context, &request, KafkaError::UnknownServerError);
     }
     if replica_id >= 0 {
         deletions::apply(&context, replica_id, &request);
@@ -180,7 +180,7 @@ fn moment(node: &Node) -> Moment {
 }
 
 /// Builds the response that Kafka sends after an exception. Before version 13, each partition also gets the error.
-fn refused(context: &RequestContext, request: &FetchRequest, error: KafkaError) -> Reply {
+fn rejected(context: &RequestContext, request: &FetchRequest, error: KafkaError) -> Reply {
     let partitions = |topic: &FetchTopic| {
         topic.partitions.iter().map(|p| Partition::unread(p.partition, error.code())).collect::<Vec<_>>()
     };

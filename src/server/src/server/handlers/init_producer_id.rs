@@ -13,7 +13,7 @@ use crate::server::faults::FaultTarget;
 use crate::server::intercept;
 use ottla_base::config::keys;
 use ottla_base::errors::KafkaError;
-use ottla_coordinator::transaction::api::{Answer, Operation};
+use ottla_coordinator::transaction::api::{Operation, OperationOutcome};
 use ottla_diagnostics::Cause;
 use ottla_metadata::acl::{self, Resource};
 use ottla_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId};
@@ -49,8 +49,8 @@ async fn init(context: &RequestContext, request: &InitProducerIdRequest) -> Resu
         check_transactional(context, id, timeout_ms).await?;
     }
     match intercept::init_producer(context, id.zip(Some(Operation::InitProducerId { timeout_ms, expected }))).await? {
-        Answer::Producer(producer) => Ok(producer),
-        Answer::Done | Answer::Verified(_) => Err(KafkaError::UnknownServerError),
+        OperationOutcome::Producer(producer) => Ok(producer),
+        OperationOutcome::Done | OperationOutcome::Verified(_) => Err(KafkaError::UnknownServerError),
     }
 }
 

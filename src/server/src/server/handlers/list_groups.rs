@@ -40,7 +40,7 @@ async fn handle(context: RequestContext, request: ListGroupsRequest) -> ListGrou
                     }
                     group
                 });
-            response.groups = coordinators.make_answer(steps, || listed.collect()).await;
+            response.groups = coordinators.make_response(steps, || listed.collect()).await;
         }
     }
     response

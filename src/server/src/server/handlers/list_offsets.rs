@@ -48,7 +48,7 @@ const CONSUMER: i32 = -1;
 
 async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOffsetsResponse {
     let mut times_asked: BTreeMap<(&str, i32), usize> = BTreeMap::new();
-    let mut refused = BTreeSet::new();
+    let mut rejected = BTreeSet::new();
     for topic in &request.topics {
         for partition in &topic.partitions {
             *times_asked.entry((&topic.name, partition.partition_index)).or_default() += 1;
@@ -72,10 +72,10 @@ async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOff
                         searches.extend(search.map(|search| (response.topics.len(), partitions.len(), search)));
                         found
                     }
-                    Ok(()) if refused.insert(partition) => Err(KafkaError::InvalidRequest),
+                    Ok(()) if rejected.insert(partition) => Err(KafkaError::InvalidRequest),
                     Ok(()) => continue,
                 };
-            partitions.push(answer(p.partition_index, found));
+            partitions.push(partition_response(p.partition_index, found));
         }
         response.topics.push(ListOffsetsTopicResponse { name: topic.name.clone(), partitions });
     }
@@ -123,7 +123,7 @@ async fn complete(
             }
         };
         let place = &mut response.topics[topic].partitions[partition];
-        *place = answer(place.partition_index, found.and_then(|found| shown.of(found)));
+        *place = partition_response(place.partition_index, found.and_then(|found| shown.of(found)));
     }
 }
 
@@ -151,7 +151,10 @@ async fn search_locally(
     node.replicas.look_up(replica, log, search).await?
 }
 
-fn answer(index: i32, found: Result<Option<TimestampAndOffset>, KafkaError>) -> ListOffsetsPartitionResponse {
+fn partition_response(
+    index: i32,
+    found: Result<Option<TimestampAndOffset>, KafkaError>,
+) -> ListOffsetsPartitionResponse {
     let mut out = ListOffsetsPartitionResponse { partition_index: index, ..ListOffsetsPartitionResponse::default() };
     match found {
         Err(error) => out.error_code = error.code(),

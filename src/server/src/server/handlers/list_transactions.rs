@@ -47,7 +47,7 @@ fn list(context: &RequestContext, request: &ListTransactionsRequest) -> Result<L
     // Authorize first, so that a caller cannot run a costly pattern on ids that it may not see.
     listed.retain(|(id, ..)| context.may(Operation::Describe, Resource::TransactionalId(id)));
     if let Some(pattern) = request.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty()) {
-        let pattern = re2::whole(pattern).map_err(|_| KafkaError::InvalidRegularExpression)?;
+        let pattern = re2::full_match(pattern).map_err(|_| KafkaError::InvalidRegularExpression)?;
         listed.retain(|(id, ..)| pattern.is_match(id));
     }
     let listed = listed.into_iter().map(|(id, producer_id, state)| {

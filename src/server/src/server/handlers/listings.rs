@@ -39,10 +39,18 @@ pub(super) fn start(
     context: RequestContext,
     body: Bytes,
 ) -> HandlerFuture {
-    if KEYS.contains(&context.header.api_key) { Box::pin(answer(handle, context, body)) } else { handle(context, body) }
+    if KEYS.contains(&context.header.api_key) {
+        Box::pin(respond(handle, context, body))
+    } else {
+        handle(context, body)
+    }
 }
 
-pub async fn answer(handle: fn(RequestContext, Bytes) -> HandlerFuture, context: RequestContext, body: Bytes) -> Reply {
+pub async fn respond(
+    handle: fn(RequestContext, Bytes) -> HandlerFuture,
+    context: RequestContext,
+    body: Bytes,
+) -> Reply {
     let budget = &context.node().budget;
     let reply = handle(context.clone(), body.clone()).await;
     let bytes = match &reply {

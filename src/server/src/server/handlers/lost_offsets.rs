@@ -25,7 +25,7 @@ pub(super) async fn handle(context: RequestContext, body: Bytes) -> Reply {
     let Ok(request) = LostOffsetsRequest::decode(&body) else {
         return Reply::Close("a request for lost offsets cannot be read");
     };
-    let response = answer(&context, request).await.unwrap_or_else(|error| LostOffsetsResponse {
+    let response = respond(&context, request).await.unwrap_or_else(|error| LostOffsetsResponse {
         error_code: error.error.code(),
         error_message: error.message.unwrap_or_default(),
         ..LostOffsetsResponse::default()
@@ -33,7 +33,7 @@ pub(super) async fn handle(context: RequestContext, body: Bytes) -> Reply {
     context.reply_with(|out, _| response.encode(out).map_err(|error| error.to_string()))
 }
 
-async fn answer(context: &RequestContext, mut request: LostOffsetsRequest) -> Result<LostOffsetsResponse, ApiError> {
+async fn respond(context: &RequestContext, mut request: LostOffsetsRequest) -> Result<LostOffsetsResponse, ApiError> {
     let allowed = context.authorize(Operation::Alter, Resource::Cluster);
     allowed.map_err(|error| ApiError::new(error, "the user needs the permission Alter on the cluster"))?;
     let node = context.node();

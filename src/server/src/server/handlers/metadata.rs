@@ -63,7 +63,7 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
     wait_for_latest_metadata(&context).await;
     let mut entries = Entries::default();
     match parse(&request, context.version()) {
-        Err(error) => return refused(&request.topics.unwrap_or_default(), error),
+        Err(error) => return rejected(&request.topics.unwrap_or_default(), error),
         Ok(Asked::All) => {
             view = view.describing([Access::AllTopics]);
             let allowed = view.topics().filter(|topic| context.may(Operation::Describe, Resource::Topic(&topic.name)));
@@ -219,7 +219,7 @@ fn defer_deleted(context: &RequestContext, mut missing: Vec<String>) -> Vec<Stri
 }
 
 /// Builds kafka's response after an exception: the error for every topic, and nothing about the cluster.
-fn refused(asked: &[MetadataRequestTopic], error: KafkaError) -> MetadataResponse {
+fn rejected(asked: &[MetadataRequestTopic], error: KafkaError) -> MetadataResponse {
     let mut response = MetadataResponse::default();
     response.cluster_id = None;
     response.controller_id = BrokerId(-1);

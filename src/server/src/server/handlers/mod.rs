@@ -73,7 +73,7 @@ pub mod offset_fetch;
 pub mod offset_for_leader_epoch;
 pub mod peer;
 pub mod produce;
-pub mod refusals;
+pub mod rejections;
 pub mod remove_raft_voter;
 pub mod sasl;
 pub mod schema_call;

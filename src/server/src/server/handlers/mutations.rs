@@ -60,8 +60,8 @@ impl<'a> Mutations<'a> {
         }
         let new = names.iter().filter(|name| !is_internal_topic(name) && validate_topic_name(name).is_ok());
         let topics = new.map(|name| context.node().creatable_topic(name)).collect();
-        let refused = Mutations::unaffordable(context, topics).await;
-        names.into_iter().partition(|name| !refused.contains(name))
+        let rejected = Mutations::unaffordable(context, topics).await;
+        names.into_iter().partition(|name| !rejected.contains(name))
     }
 
     /// Charges automatically created topics to the quota, and returns the names of those that exceed it.
@@ -70,7 +70,7 @@ impl<'a> Mutations<'a> {
         let quota = Mutations::of(context, 0).filter(|_| !context.node().controller.is_kafka());
         let Some(mut quota) = quota else { return BTreeSet::new() };
         let request = Request::CreateTopics(CreateTopics { topics, validate_only: true });
-        let mut refused = BTreeSet::new();
+        let mut rejected = BTreeSet::new();
         let wait_ms = timeout_ms(context.node().config.waits.topic_creation);
         if let Ok(Response::CreateTopics(results)) = context.node().controller.request(request, wait_ms).await {
             for result in results.into_iter().filter(|r| !r.error.is_failure()) {
@@ -87,11 +87,11 @@ impl<'a> Mutations<'a> {
                             "{what} The client has to ask again later. The quota is controller_mutation_rate."
                         );
                     }
-                    refused.insert(result.name);
+                    rejected.insert(result.name);
                 }
             }
         }
-        refused
+        rejected
     }
 
     /// Mutes the connection, and returns the remaining throttle time.

@@ -9,7 +9,7 @@ use crate::controller::peers::FromPeer;
 use crate::server::context::{Api, Forwarding, Permissions, RequestContext};
 use crate::server::reply::{HandlerFuture, Reply};
 use bytes::Bytes;
-use ottla_controller::wire::Answer;
+use ottla_controller::wire::ControllerResponse;
 use ottla_metadata::acl::Operation;
 use ottla_protocol::api::PEER;
 
@@ -37,8 +37,8 @@ fn handle(context: RequestContext, body: Bytes) -> HandlerFuture {
             Box::pin(std::future::ready(Reply::Nothing))
         }
         Ok(FromPeer::Question(question)) => Box::pin(async move {
-            let answer = controller.answer(question).await.unwrap_or(Answer::NoController);
-            context.reply_with(|out, _| answer.encode(out))
+            let response = controller.respond(question).await.unwrap_or(ControllerResponse::NoController);
+            context.reply_with(|out, _| response.encode(out))
         }),
         Err(error) => {
             tracing::debug!(%error, "a peer's request cannot be read");

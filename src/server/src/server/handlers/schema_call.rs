@@ -55,7 +55,7 @@ fn handle(context: RequestContext, body: Bytes) -> HandlerFuture {
         let reply = if context.may(Operation::ClusterAction, Resource::Cluster)
             || may(Operation::Read) && may(Operation::Write)
         {
-            calls::answer(context.node(), &call, Some(sender)).await
+            calls::respond(context.node(), &call, Some(sender)).await
         } else {
             Code::Forbidden
                 .says(format!("To forward calls, a Kafka user needs READ and WRITE on the topic {TOPIC}"))

@@ -104,12 +104,12 @@ pub(super) fn begin(
     let mut all = Vec::new();
     let mut empty = Vec::new();
     let mut is_any_taken = false;
-    let refused = |error| Acknowledged::Decided(Err(error));
+    let rejected = |error| Acknowledged::Decided(Err(error));
     for (id, batches) in acknowledgements {
         let acknowledged = match readable(context, id) {
-            Err(error @ KafkaError::UnknownTopicId) => refused(ApiError::bare(error)),
-            _ if !are_well_formed(&batches, may_renew) => refused(ApiError::bare(KafkaError::InvalidRequest)),
-            Err(error) => refused(ApiError::bare(error)),
+            Err(error @ KafkaError::UnknownTopicId) => rejected(ApiError::bare(error)),
+            _ if !are_well_formed(&batches, may_renew) => rejected(ApiError::bare(KafkaError::InvalidRequest)),
+            Err(error) => rejected(ApiError::bare(error)),
             Ok(_) if batches.is_empty() => {
                 empty.push((id, Acknowledged::Decided(Ok(()))));
                 continue;
@@ -117,7 +117,7 @@ pub(super) fn begin(
             Ok(_) => {
                 is_any_taken = true;
                 intercept::acknowledge(context, member, id, &batches, settings)
-                    .unwrap_or_else(|| refused(with_default_message(KafkaError::UnknownTopicOrPartition)))
+                    .unwrap_or_else(|| rejected(with_default_message(KafkaError::UnknownTopicOrPartition)))
             }
         };
         all.push((id, acknowledged));
@@ -141,7 +141,7 @@ pub(super) fn leader(
         let unset = if error != KafkaError::None && is_lenient { -1 } else { 0 };
         return LeaderIdAndEpoch { leader_id: unset, leader_epoch: unset };
     }
-    context.node().sends_on();
+    context.node().note_redirect();
     let image = context.node().metadata.latest();
     let (leader_id, leader_epoch) =
         image.partition(topic_id, index).map_or((-1, -1), |it| (it.leader, it.leader_epoch));

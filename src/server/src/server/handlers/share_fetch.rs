@@ -119,7 +119,9 @@ async fn fetch(context: &RequestContext, mut request: ShareFetchRequest) -> Resu
         if !sessions.is_current(&member, turn) {
             return Err(KafkaError::InvalidShareSessionEpoch);
         }
-        found.retain(|(id, it)| sessions.tells(&member, *id, !it.acquired.is_empty(), it.error != KafkaError::None));
+        found.retain(|(id, it)| {
+            sessions.must_include(&member, *id, !it.acquired.is_empty(), it.error != KafkaError::None)
+        });
     }
     let mut response = Response { lock_ms: settings.lock_ms, ..Response::default() };
     let mut bytes = 0;

@@ -45,7 +45,7 @@ async fn handle(context: RequestContext, request: ShareGroupDescribeRequest) -> 
             }
             groups.add(&ShareGroupDescribeResponse::default().with_groups(vec![group]), context.version(), false);
         };
-        context.node().groups.make_answer(steps, add).await;
+        context.node().groups.make_response(steps, add).await;
     }
     groups
 }

@@ -77,11 +77,11 @@ async fn ask(context: &RequestContext, request: &ShareGroupHeartbeatRequest) -> 
         rack_id: request.rack_id.as_ref().map(|rack| rack.to_string()),
         topic_names: names.map(|names| names.iter().map(|name| name.to_string()).collect()),
     };
-    let answer = share_groups::ask(context.node(), &request.group_id, Operation::Heartbeat(heartbeat)).await;
-    if !answer.as_ref().is_err_and(|failure| failure.error.is_retriable()) {
-        context.on_member_answered(&request.group_id, &request.member_id);
+    let response = share_groups::ask(context.node(), &request.group_id, Operation::Heartbeat(heartbeat)).await;
+    if !response.as_ref().is_err_and(|failure| failure.error.is_retriable()) {
+        context.on_member_response(&request.group_id, &request.member_id);
     }
-    match answer.map_err(|failure| context.for_member(request.member_epoch, failure))? {
+    match response.map_err(|failure| context.for_member(request.member_epoch, failure))? {
         OperationResult::Heartbeat(heartbeat_result) => Ok(heartbeat_result),
         _ => Err(ApiError::bare(KafkaError::UnknownServerError)),
     }
@@ -91,8 +91,8 @@ async fn ask(context: &RequestContext, request: &ShareGroupHeartbeatRequest) -> 
 /// recorded in part, its other partitions would start at offset 0. After a failure, a later heartbeat retries.
 async fn initialize(node: Arc<Node>, group_id: String, state_epoch: i32, starts: Vec<Start>) {
     // The attempt must end before the next one starts, or it could reset a partition that is being consumed by then.
-    let patience = node.groups.initialize_retry_interval();
-    let Ok(failure) = time::timeout(patience, begin_states(&node, &group_id, state_epoch, &starts)).await else {
+    let timeout = node.groups.initialize_retry_interval();
+    let Ok(failure) = time::timeout(timeout, begin_states(&node, &group_id, state_epoch, &starts)).await else {
         tracing::warn!("Cannot initialize the partitions of share group {group_id} in time. {RETRIED}");
         return;
     };

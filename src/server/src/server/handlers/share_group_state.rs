@@ -14,7 +14,7 @@ use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
 use ottla_base::java;
 use ottla_coordinator::share_state::{
-    Answer, Operation, SharePartitionKey, ShareStateResponse, StateBatch, StateUpdate,
+    Operation, OperationOutcome, SharePartitionKey, ShareStateResponse, StateBatch, StateUpdate,
 };
 use ottla_coordinator::state_batches;
 use ottla_metadata::acl::{self, Resource};
@@ -46,14 +46,14 @@ macro_rules! handler {
                 (topic.topic_id, topic.partitions.into_iter().map(|$asked| ($asked.partition, $operation)).collect())
             });
             let mut response = $api::$response::default();
-            for (topic_id, answers) in carry_out(&context, &request.group_id, asked.collect(), $what).await {
+            for (topic_id, responses) in carry_out(&context, &request.group_id, asked.collect(), $what).await {
                 let mut topic = $api::$topic::default();
                 topic.topic_id = topic_id;
-                for (index, answer) in answers {
+                for (index, reply) in responses {
                     let mut partition = $api::PartitionResult::default();
                     partition.partition = index;
                     partition.error_message = None;
-                    match answer {
+                    match reply {
                         $(Ok($answer) => {
                             let $out = &mut partition;
                             $fill
@@ -84,7 +84,7 @@ handler! {
     read: ReadShareGroupStateRequest => read_share_group_state_response::{ReadShareGroupStateResponse, ReadStateResult},
     "read share group state",
     |asked| Operation::Read { leader_epoch: asked.leader_epoch },
-    |out, Answer::State(state)| {
+    |out, OperationOutcome::State(state)| {
         out.state_epoch = state.state_epoch;
         out.start_offset = state.start_offset;
         out.state_batches = state_batches!(state.batches => read_share_group_state_response::StateBatch);
@@ -114,7 +114,7 @@ handler! {
         => read_share_group_state_summary_response::{ReadShareGroupStateSummaryResponse, ReadStateSummaryResult},
     "read share group state summary",
     |asked| Operation::Summary,
-    |out, Answer::Summary(summary)| {
+    |out, OperationOutcome::Summary(summary)| {
         out.state_epoch = summary.state_epoch;
         out.leader_epoch = summary.leader_epoch;
         out.start_offset = summary.start_offset;
@@ -129,8 +129,11 @@ async fn carry_out(
     what: &str,
 ) -> ByTopic<ShareStateResponse> {
     if let Err(error) = context.authorize(acl::Operation::ClusterAction, Resource::Cluster) {
-        let refused = |(index, _)| (index, Err(with_default_message(error)));
-        return asked.into_iter().map(|(id, partitions)| (id, partitions.into_iter().map(refused).collect())).collect();
+        let rejected = |(index, _)| (index, Err(with_default_message(error)));
+        return asked
+            .into_iter()
+            .map(|(id, partitions)| (id, partitions.into_iter().map(rejected).collect()))
+            .collect();
     }
     let may_be_empty = context.header.api_key == INITIALIZE.key;
     if group_id.is_empty() || !may_be_empty && asked.iter().any(|(_, partitions)| partitions.is_empty()) {
@@ -139,24 +142,27 @@ async fn carry_out(
     let group_id: Arc<str> = group_id.into();
     let mut each =
         asked.into_iter().flat_map(|(id, partitions)| partitions.into_iter().map(move |one| (id, one))).peekable();
-    let mut answers = BTreeMap::<Uuid, BTreeMap<_, _>>::new();
+    let mut responses = BTreeMap::<Uuid, BTreeMap<_, _>>::new();
     let mut waiting = Vec::new();
     while let Some((topic_id, (partition, operation))) = each.next() {
         let key = SharePartitionKey { group_id: Arc::clone(&group_id), topic_id, partition };
         waiting.push((topic_id, partition, context.node().share_coordinators.begin(key, operation).await));
         if waiting.len() == AT_ONCE || each.peek().is_none() {
             for (topic_id, partition, submitted) in waiting.drain(..) {
-                let answer = submitted.answer().await.unwrap_or_else(|error| Err(ApiError::bare(error)));
-                answers.entry(topic_id).or_default().insert(partition, answer.map_err(|error| with_text(error, what)));
+                let response = submitted.response().await.unwrap_or_else(|error| Err(ApiError::bare(error)));
+                responses
+                    .entry(topic_id)
+                    .or_default()
+                    .insert(partition, response.map_err(|error| with_text(error, what)));
             }
             tokio::task::consume_budget().await;
         }
     }
     // Kafka's order is that of its hash maps.
-    let mut answers: ByTopic<_> = answers.into_iter().map(|(id, of)| (id, of.into_iter().collect())).collect();
-    answers.iter_mut().for_each(|(_, partitions)| java::hash_order(partitions, |(index, _)| *index));
-    java::hash_order(&mut answers, |(id, _)| java::uuid_hash(*id));
-    answers
+    let mut responses: ByTopic<_> = responses.into_iter().map(|(id, of)| (id, of.into_iter().collect())).collect();
+    responses.iter_mut().for_each(|(_, partitions)| java::hash_order(partitions, |(index, _)| *index));
+    java::hash_order(&mut responses, |(id, _)| java::uuid_hash(*id));
+    responses
 }
 
 fn with_text(failure: ApiError, what: &str) -> ApiError {

@@ -39,7 +39,7 @@ pub(super) fn with_text(error: ApiError) -> ApiError {
 pub(super) async fn ask(node: &Node, group_id: &str, operation: Operation) -> Result<OperationResult, ApiError> {
     let request = GroupRequest::Share(Box::new(Request { group_id: group_id.to_owned(), operation }));
     match Box::pin(node.groups.request(group_id, request)).await {
-        Ok(GroupResponse::Share(answer)) => answer,
+        Ok(GroupResponse::Share(response)) => response,
         Ok(_) => Err(ApiError::bare(KafkaError::UnknownServerError)),
         Err(error) => Err(ApiError::bare(error)),
     }
@@ -62,9 +62,9 @@ pub(super) async fn run(
     let group_id = Arc::<str>::from(group_id);
     let mut waiting = requests.into_iter().enumerate();
     let mut running = JoinSet::new();
-    let mut goes_on = true;
+    let mut continues = true;
     loop {
-        while goes_on
+        while continues
             && running.len() < CONCURRENT_MAX
             && let Some((at, (topic_id, partition, request))) = waiting.next()
         {
@@ -75,7 +75,7 @@ pub(super) async fn run(
         let Some(Ok((at, result))) = running.join_next().await else { return results };
         // Stop after a retriable error. The persister has already retried until its timeout, and would do so again for
         // each remaining request.
-        goes_on &= !result
+        continues &= !result
             .as_ref()
             .is_err_and(|it| it.error.is_retriable() && it.error != KafkaError::UnknownTopicOrPartition);
         results[at] = result;

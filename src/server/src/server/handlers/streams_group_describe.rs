@@ -51,7 +51,7 @@ async fn handle(context: RequestContext, request: StreamsGroupDescribeRequest) -
                 is_denied,
             );
         };
-        context.node().groups.make_answer(steps, add).await;
+        context.node().groups.make_response(steps, add).await;
     }
     groups
 }

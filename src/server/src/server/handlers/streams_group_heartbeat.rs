@@ -56,7 +56,7 @@ async fn handle(context: RequestContext, request: StreamsGroupHeartbeatRequest) 
             }
             let steps =
                 heartbeat_result.endpoints.iter().flatten().map(|it| 1 + it.active.len() + it.standby.len()).sum();
-            context.node().groups.make_answer(steps, || response(*heartbeat_result)).await
+            context.node().groups.make_response(steps, || response(*heartbeat_result)).await
         }
     }
 }
@@ -73,7 +73,7 @@ async fn ask(context: &RequestContext, heartbeat: Heartbeat) -> Result<Box<Heart
     }
     let request = GroupRequest::StreamsHeartbeat(context.group_context(), Box::new(heartbeat));
     match intercept::ask_as_member(context, &group_id, request).await.map_err(ApiError::bare)? {
-        GroupResponse::StreamsHeartbeat(answer) => answer,
+        GroupResponse::StreamsHeartbeat(response) => response,
         _ => Err(ApiError::bare(KafkaError::UnknownServerError)),
     }
 }
@@ -124,9 +124,9 @@ async fn create(context: RequestContext, mut topics: Vec<CreatableTopic>, pause:
         let failure = outcome.is_failure().then(|| outcome.message.as_deref().unwrap_or(outcome.error.name()));
         node.creating.for_streams.release(name, failure, pause);
     };
-    let refused = Mutations::unaffordable(&context, topics.clone()).await;
-    refused.iter().for_each(|name| release(name, &ApiError::new(KafkaError::ThrottlingQuotaExceeded, EXCEEDED)));
-    topics.retain(|topic| !refused.contains(&topic.name));
+    let rejected = Mutations::unaffordable(&context, topics.clone()).await;
+    rejected.iter().for_each(|name| release(name, &ApiError::new(KafkaError::ThrottlingQuotaExceeded, EXCEEDED)));
+    topics.retain(|topic| !rejected.contains(&topic.name));
     let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
     let request = Request::CreateTopics(CreateTopics { topics, validate_only: false });
     match node.controller.request_for(context.sender().as_ref(), request, CREATE_MS).await {

@@ -7,21 +7,21 @@ use super::{RequestContext, text, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::{
-    StreamsGroupTopologyDescriptionUpdateRequest as Update, StreamsGroupTopologyDescriptionUpdateResponse as Answer,
+    StreamsGroupTopologyDescriptionUpdateRequest as Update, StreamsGroupTopologyDescriptionUpdateResponse as Response,
 };
 
 typed_api!("StreamsGroupTopologyDescriptionUpdate", 0..=0, Update, handle; Read Group);
 
-async fn handle(context: RequestContext, request: Update) -> Answer {
-    let mut answer = Answer { error_code: KafkaError::UnsupportedVersion.code(), ..Answer::default() };
+async fn handle(context: RequestContext, request: Update) -> Response {
+    let mut response = Response { error_code: KafkaError::UnsupportedVersion.code(), ..Response::default() };
     if context.node().groups.has_streams_protocol() {
         match context.authorize(Operation::Read, Resource::Group(&request.group_id)) {
-            Err(error) => answer.error_code = error.code(),
+            Err(error) => response.error_code = error.code(),
             Ok(()) => {
-                answer.error_message =
+                response.error_message =
                     Some(text("The broker has no streams group topology description plugin configured."));
             }
         }
     }
-    answer
+    response
 }

@@ -15,10 +15,10 @@ typed_api!("SyncGroup", 0..=5, SyncGroupRequest, handle; Read Group);
 async fn handle(context: RequestContext, request: SyncGroupRequest) -> SyncGroupResponse {
     let version = context.version();
     let group_id = request.group_id.to_string();
-    let lacks_protocol = version >= 5 && (request.protocol_type.is_none() || request.protocol_name.is_none());
+    let is_protocol_missing = version >= 5 && (request.protocol_type.is_none() || request.protocol_name.is_none());
     // The frame must not be kept while the group waits for its leader.
     let converted = convert(request);
-    let synced = if lacks_protocol {
+    let synced = if is_protocol_missing {
         api::SyncGroupResponse::error(KafkaError::InconsistentGroupProtocol)
     } else {
         match as_member(&context, &group_id, GroupRequest::SyncGroup(converted)).await {

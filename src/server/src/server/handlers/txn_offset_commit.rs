@@ -33,9 +33,9 @@ async fn handle(context: RequestContext, request: TxnOffsetCommitRequest) -> Txn
     let version = context.version();
     let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
     let allowed = context.authorize(Operation::Write, Resource::TransactionalId(&id)).map(|()| Some(producer.id));
-    let answered =
+    let results =
         commit(&context, plain(request), version >= 6, allowed, |asked| ask(&context, &id, producer, asked)).await;
-    let topics = answered.topics.into_iter().map(|topic| {
+    let topics = results.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| TxnOffsetCommitResponsePartition {
             partition_index: partition.partition_index,
             error_code: match KafkaError::from_code(partition.error_code) {

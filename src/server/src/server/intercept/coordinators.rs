@@ -11,7 +11,7 @@ use ottla_base::errors::KafkaError;
 use ottla_base::strict::Leniency;
 use ottla_coordinator::group::api::{GroupRequest, GroupResponse, OffsetCommitRequest};
 use ottla_coordinator::transaction::TransactionState;
-use ottla_coordinator::transaction::api::{Answer, Operation};
+use ottla_coordinator::transaction::api::{Operation, OperationOutcome};
 use ottla_replication::share_partition::sessions::{MemberKey, PartitionId};
 use ottla_replication::share_partition::{Acknowledgement, Settings};
 use ottla_storage::log::Producer;
@@ -32,7 +32,7 @@ pub(crate) async fn ask_as_member(
         observing.at(node.clock.now()).member_response(group_id, pending, &response);
     }
     let mut response = response?;
-    member_ids.iter().for_each(|member_id| context.on_member_answered(group_id, member_id));
+    member_ids.iter().for_each(|member_id| context.on_member_response(group_id, member_id));
     if let GroupResponse::ConsumerHeartbeat(Err(failure)) | GroupResponse::StreamsHeartbeat(Err(failure)) =
         &mut response
     {
@@ -96,11 +96,11 @@ pub(crate) fn acknowledge(
 pub(crate) async fn init_producer(
     context: &RequestContext,
     transactional: Option<(&str, Operation)>,
-) -> Result<Answer, KafkaError> {
+) -> Result<OperationOutcome, KafkaError> {
     let node = context.node();
     let Some((id, operation)) = transactional else {
         check_producer_ids(context)?;
-        return Ok(Answer::Producer(Producer { id: node.transactions.new_producer_id().await?, epoch: 0 }));
+        return Ok(OperationOutcome::Producer(Producer { id: node.transactions.new_producer_id().await?, epoch: 0 }));
     };
     let mut waits_for_markers = true;
     if !node.config.strictness().allows(Leniency::AbortAtInit) {
@@ -111,19 +111,19 @@ pub(crate) async fn init_producer(
             Err(error) => return Err(error),
         }
     }
-    node.transactions.submit(id, operation, waits_for_markers).await.answer().await?
+    node.transactions.submit(id, operation, waits_for_markers).await.response().await?
 }
 
 pub(crate) async fn end_transaction(
     context: &RequestContext,
     id: &str,
     operation: Operation,
-) -> Result<Answer, KafkaError> {
+) -> Result<OperationOutcome, KafkaError> {
     if let Some(chaos) = UnderChaos::of(context) {
         Box::pin(chaos.before_end_txn(id)).await;
         context.injected(FaultTarget::Request)?;
     }
-    let answer = context.node().transactions.request(id, operation).await?;
+    let response = context.node().transactions.request(id, operation).await?;
     Racing::of(context).into_iter().for_each(|racing| racing.on_transaction_ended(id));
-    Ok(answer)
+    Ok(response)
 }

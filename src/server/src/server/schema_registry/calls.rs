@@ -31,16 +31,16 @@ const BACKOFF_MAX: Duration = Duration::from_millis(100);
 const LOCAL_READ_DELAY: Duration = Duration::from_secs(1);
 
 enum Attempt {
-    Answered(Reply),
+    Responded(Reply),
     /// The call is retried. This error is returned if the deadline passes.
     Retry(Error),
 }
 
 /// Handles a schema registry call. `sender` is `None` for a call that has come to this node's own port.
-pub async fn answer(node: &Arc<Node>, call: &Call, sender: Option<Sender>) -> Reply {
+pub async fn respond(node: &Arc<Node>, call: &Call, sender: Option<Sender>) -> Reply {
     // A broker that forwards a client's call has already paused it for any reset in progress.
     let controls = node.testing.controls.as_ref().filter(|_| sender != Some(Sender::Broker));
-    let reply = answer_when_released(node, call, sender, controls).await;
+    let reply = respond_when_released(node, call, sender, controls).await;
     // `ottla schema-registry` keeps no state, so its broker reports its clients' calls.
     if sender == Some(Sender::Port) {
         node.note_registry_call(call, &reply);
@@ -49,11 +49,11 @@ pub async fn answer(node: &Arc<Node>, call: &Call, sender: Option<Sender>) -> Re
 }
 
 /// Handles the node's own call, even while a reset has paused client requests.
-pub async fn answer_at_once(node: &Arc<Node>, call: &Call) -> Reply {
-    answer_when_released(node, call, None, None).await
+pub async fn respond_at_once(node: &Arc<Node>, call: &Call) -> Reply {
+    respond_when_released(node, call, None, None).await
 }
 
-async fn answer_when_released(
+async fn respond_when_released(
     node: &Arc<Node>,
     call: &Call,
     sender: Option<Sender>,
@@ -73,7 +73,7 @@ async fn answer_when_released(
             controls.released().await;
         }
         let error = match Box::pin(attempt(node, call, request.clone(), sender)).await {
-            Attempt::Answered(reply) => {
+            Attempt::Responded(reply) => {
                 node.schemas.drop_local_copy();
                 return reply;
             }
@@ -102,7 +102,7 @@ fn no_leader(why: impl std::fmt::Display) -> Attempt {
 
 /// Handles a call that may have been carried out: only a repeatable one is retried.
 fn in_doubt(call: &Call, error: Error) -> Attempt {
-    if call.is_repeatable() { Attempt::Retry(error) } else { Attempt::Answered(error.into()) }
+    if call.is_repeatable() { Attempt::Retry(error) } else { Attempt::Responded(error.into()) }
 }
 
 async fn attempt(node: &Arc<Node>, call: &Call, mut request: Request, sender: Option<Sender>) -> Attempt {
@@ -123,20 +123,20 @@ async fn attempt(node: &Arc<Node>, call: &Call, mut request: Request, sender: Op
     let mut is_unsure = false;
     if request.permission().is_some() {
         let settings = replica.settings();
-        request.write_refusal = if topic.partition_count() != 1 {
+        request.write_rejection = if topic.partition_count() != 1 {
             Some(format!("{TOPIC} has {} partitions, and needs exactly one", topic.partition_count()))
         } else if !settings.compact || settings.delete {
             Some(format!(
                 "{TOPIC} needs cleanup.policy=compact, or retention deletes schemas: set it with kafka-configs"
             ))
         } else {
-            let refusal = other_registry(node).await;
-            is_unsure = refusal.is_err();
-            refusal.unwrap_or_else(|error| Some(error.to_string()))
+            let rejection = other_registry(node).await;
+            is_unsure = rejection.is_err();
+            rejection.unwrap_or_else(|error| Some(error.to_string()))
         };
     }
     let Ok(decided) = time::timeout(TIME_MAX, node.schemas.decide(&replica, request)).await else {
-        return Attempt::Answered(
+        return Attempt::Responded(
             Code::TimedOut.says("The registry is busy; a change may still take effect later").into(),
         );
     };
@@ -144,12 +144,12 @@ async fn attempt(node: &Arc<Node>, call: &Call, mut request: Request, sender: Op
         Ok(Ok(reply)) if is_unsure && reply.status == Code::Store.status() => {
             no_leader("not every broker has listed its groups")
         }
-        Ok(Ok(reply)) => Attempt::Answered(reply),
+        Ok(Ok(reply)) => Attempt::Responded(reply),
         Err(error) | Ok(Err(error @ KafkaError::NotLeaderOrFollower)) => no_leader(error.name()),
         Ok(Err(KafkaError::NotCoordinator)) => {
             in_doubt(call, Code::Store.says(format!("The leader of {TOPIC} has changed during the call")))
         }
-        Ok(Err(error)) => Attempt::Answered(not_written(error).into()),
+        Ok(Err(error)) => Attempt::Responded(not_written(error).into()),
     }
 }
 
@@ -176,7 +176,7 @@ async fn without_topic(node: &Arc<Node>, mut request: Request) -> Attempt {
     }
     if request.permission().is_some() {
         match other_registry(node).await {
-            Ok(refusal) => request.write_refusal = refusal,
+            Ok(rejection) => request.write_rejection = rejection,
             Err(why) => return no_leader(why),
         }
     }
@@ -185,7 +185,7 @@ async fn without_topic(node: &Arc<Node>, mut request: Request) -> Attempt {
         return no_leader("the node is shutting down");
     };
     if decision.records.is_empty() {
-        return Attempt::Answered(decision.reply);
+        return Attempt::Responded(decision.reply);
     }
     match node.ensure_internal_topic(TOPIC).await {
         Ok(()) => no_leader("the topic has just been created"),
@@ -206,7 +206,7 @@ async fn forward(node: &Node, leader: i32, call: &Call) -> Attempt {
         {
             Attempt::Retry(Code::NoLeader.says(reply.json()["message"].as_str().unwrap_or_default()))
         }
-        Ok(Some(reply)) => Attempt::Answered(reply),
+        Ok(Some(reply)) => Attempt::Responded(reply),
         Err(KafkaError::BrokerNotAvailable) => Attempt::Retry(failed()),
         _ => in_doubt(call, failed()),
     }

@@ -34,7 +34,7 @@ pub async fn verdict(node: &Arc<Node>, question: &Question, arrived: Instant) ->
         };
         // If the pending lookup is already overdue, fail immediately so that the connection is not blocked.
         if time::timeout_at(since.min(arrived) + node.config.waits.schema_lookup, ended.changed()).await.is_err() {
-            return no_answer();
+            return no_response();
         }
     }
 }
@@ -47,12 +47,12 @@ async fn look_up(node: Arc<Node>, question: Question, lookup: Lookup) {
     let verdict = match time::timeout(calls::TIME_MAX, ask_across_resets(&node, &question)).await {
         Ok(Ok(verdict)) => verdict,
         Ok(Err(Unavailable(why))) => Verdict::Unavailable(shortened(&why)),
-        Err(_) => no_answer(),
+        Err(_) => no_response(),
     };
-    node.schema_verdicts.answered(question, lookup, asked, verdict);
+    node.schema_verdicts.on_response(question, lookup, asked, verdict);
 }
 
-fn no_answer() -> Verdict {
+fn no_response() -> Verdict {
     Verdict::Unavailable(format!("the leader of {TOPIC} does not respond").into())
 }
 
@@ -103,8 +103,8 @@ async fn record_subjects(
     context: &str,
     prefix: &str,
 ) -> Result<Vec<String>, Unavailable> {
-    let answer = get(node, format!("{}?subject={}&withReferenced=true", path(schema), encoded(context))).await?;
-    let reading = move || ottla_base::work_memory::for_request(|| record_names(&answer));
+    let response = get(node, format!("{}?subject={}&withReferenced=true", path(schema), encoded(context))).await?;
+    let reading = move || ottla_base::work_memory::for_request(|| record_names(&response));
     let records = tokio::task::spawn_blocking(reading).await;
     let records = records.map_err(|_| Unavailable("the node is shutting down".to_owned()))?;
     let records = records.map_err(|denied| Unavailable(format!("the {schema} cannot be read: {denied}")))?;
@@ -119,8 +119,8 @@ async fn compare(
     accepted: &[String],
 ) -> Result<Verdict, Unavailable> {
     let Question { field, schema, .. } = question;
-    let answer = get(node, format!("{}/subjects?subject={}", path(*schema), encoded(context))).await?;
-    let registered: BTreeSet<&str> = answer.as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    let response = get(node, format!("{}/subjects?subject={}", path(*schema), encoded(context))).await?;
+    let registered: BTreeSet<&str> = response.as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     if accepted.iter().any(|subject| registered.contains(subject.as_str())) {
         return Ok(Verdict::Accepted);
     }
@@ -129,11 +129,11 @@ async fn compare(
             "but the cluster has no schemas: {TOPIC} does not exist. Start a broker with --schema-registry, and \
              register the schema there"
         ),
-        [] if answer.is_null() => "which is not registered".to_owned(),
+        [] if response.is_null() => "which is not registered".to_owned(),
         [] => "whose schema has no record name from which to make a subject".to_owned(),
         subjects => format!("which is not registered under the subject {}", subjects.join(" or ")),
     };
-    Ok(Verdict::Refused(shortened(&format!("The {} has the {schema}, {why}", field.name()))))
+    Ok(Verdict::Rejected(shortened(&format!("The {} has the {schema}, {why}", field.name()))))
 }
 
 fn path(schema: SchemaId) -> String {
@@ -145,7 +145,7 @@ fn path(schema: SchemaId) -> String {
 
 /// Sends a GET call to the registry. Returns null if the resource does not exist or its name is invalid.
 async fn get(node: &Arc<Node>, target: String) -> Result<Value, Unavailable> {
-    let reply = calls::answer_at_once(node, &Call::get(target)).await;
+    let reply = calls::respond_at_once(node, &Call::get(target)).await;
     match reply.status {
         200 => Ok(reply.json()),
         404 | 422 => Ok(Value::Null),

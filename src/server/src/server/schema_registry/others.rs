@@ -54,9 +54,9 @@ pub(super) async fn other_registry(node: &Arc<Node>) -> Result<Option<String>, G
     if !groups.is_empty() {
         // The work grows with the numbers of groups and ACLs.
         let node = Arc::clone(node);
-        let judged = tokio::task::spawn_blocking(move || refusal(&node, &groups)).await;
-        if let Some(refusal) = judged.map_err(|_| GroupsUnknown(KafkaError::UnknownServerError))? {
-            return Ok(Some(refusal));
+        let judged = tokio::task::spawn_blocking(move || rejection(&node, &groups)).await;
+        if let Some(reason) = judged.map_err(|_| GroupsUnknown(KafkaError::UnknownServerError))? {
+            return Ok(Some(reason));
         }
     }
     failure.map_or(Ok(None), |error| Err(GroupsUnknown(error)))
@@ -80,7 +80,7 @@ async fn running_groups(node: Arc<Node>, broker: i32) -> Result<Vec<String>, Kaf
 }
 
 /// Returns the error message for changes, if one of `groups` counts as another registry.
-fn refusal(node: &Node, groups: &BTreeSet<String>) -> Option<String> {
+fn rejection(node: &Node, groups: &BTreeSet<String>) -> Option<String> {
     const RUNS: &str = "Another schema registry runs on this cluster";
     const STOPPED: &str = "Nothing is changed here until it has stopped";
     let first = groups.first()?;

@@ -122,7 +122,7 @@ impl DlqBatchBuilder<'_> {
         let _ = walk(&header, batch.get(RECORD_BATCH_OVERHEAD..).unwrap_or(&[]), whole_bytes_max, |record| {
             let offset = header.record_offset(record.offset_delta());
             self.fill_below(offset);
-            if let StreamedRecord::Whole(record) = record
+            if let StreamedRecord::Complete(record) = record
                 && self.next_offset() == Some(offset)
             {
                 self.add(record.key, record.value);

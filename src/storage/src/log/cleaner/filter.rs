@@ -21,7 +21,7 @@ use std::ops::ControlFlow;
 use thiserror::Error;
 
 /// The largest compressed record that is decompressed as a whole.
-const WHOLE_RECORD_BYTES_MAX: usize = 64 << 10;
+const COMPLETE_RECORD_BYTES_MAX: usize = 64 << 10;
 /// How much longer a record can get when its timestamp refers to a delete horizon.
 const RECORD_GROWTH_BYTES: usize = 10;
 
@@ -97,7 +97,7 @@ pub(super) fn walk(
     each: impl FnMut(StreamedRecord<'_, '_>) -> Result<ControlFlow<()>, BatchError>,
 ) -> Result<ControlFlow<()>, FilterError> {
     let payload = batch.get(RECORDS_OFFSET..).unwrap_or(&[]);
-    within_budget(|| Ok(stream::walk(header, payload, WHOLE_RECORD_BYTES_MAX, each)?))
+    within_budget(|| Ok(stream::walk(header, payload, COMPLETE_RECORD_BYTES_MAX, each)?))
 }
 
 /// Reads the marker of a control batch.

@@ -478,8 +478,8 @@ fn a_truncation_or_a_deletion_aborts_the_cleaning_without_a_trace() {
             } else {
                 log.truncate_to(20, now(300)).unwrap();
             }
-            let went_on = cleaning.work(&mut |_| true).and_then(|()| cleaning.advance(&mut log, now(200)));
-            assert!(matches!(went_on, Err(CleanError::Aborted)) || done || steps >= 4, "{steps}: {went_on:?}");
+            let continued = cleaning.work(&mut |_| true).and_then(|()| cleaning.advance(&mut log, now(200)));
+            assert!(matches!(continued, Err(CleanError::Aborted)) || done || steps >= 4, "{steps}: {continued:?}");
             drop(cleaning);
             let left = disk.read_dir(&log.dir()).unwrap();
             let stray = |n: &str| n.ends_with(".cleaned") || n.ends_with(".swap");
@@ -567,8 +567,8 @@ fn a_full_disk_ends_the_cleaning_and_leaves_the_log_as_it_was() {
     log.roll(None, now(100)).unwrap();
     let before = rows(&mut log);
     disk.set_capacity(Some(disk.used() + 700));
-    let refused = clean(&mut log, None, 200);
-    assert!(matches!(&refused, Err(CleanError::Storage(e)) if e.is_disk_full()), "{refused:?}");
+    let rejected = clean(&mut log, None, 200);
+    assert!(matches!(&rejected, Err(CleanError::Storage(e)) if e.is_disk_full()), "{rejected:?}");
     assert!(!log.is_offline());
     assert_eq!(rows(&mut log), before);
     disk.set_capacity(None);
@@ -782,7 +782,7 @@ fn a_stored_batch_above_the_memory_budget_fails_only_its_cleaning_and_lookups() 
         let error = clean(&mut log, None, 1).unwrap_err();
         assert!(matches!(&error, CleanError::Uncleanable(why) if why.contains("more than 2 MiB of memory")), "{error}");
         let error = log.snapshot().offset_for_timestamp(2).unwrap_err();
-        assert!(matches!(&error, ReadError::Storage(error) if error.damage() == Damage::None), "{error}");
+        assert!(matches!(&error, ReadError::Storage(error) if error.impact() == Impact::None), "{error}");
         log.snapshot().verify(0).unwrap();
     });
     assert_eq!(log.snapshot().offset_for_timestamp(2).unwrap().map(|found| found.offset), Some(1));

@@ -5,7 +5,7 @@
 use super::checked_ranges::{CorruptRange, IndexEntries};
 use super::findings::CheckCounts;
 use crate::log::LogSnapshot;
-use crate::log::error::{Damage, ReadError, StorageError};
+use crate::log::error::{Impact, ReadError, StorageError};
 use crate::log::files::{INDEX_SUFFIX, LogFiles, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name};
 use crate::log::segment::Segment;
 use crate::log::unsynced::Unsynced;
@@ -33,12 +33,12 @@ impl LogSnapshot {
                 if *position >= check.size {
                     return;
                 }
-                check.check_again(*position..position + 1).map_err(|error| error.damage())
+                check.check_again(*position..position + 1).map_err(|error| error.impact())
             }
-            ReadError::Storage(error) => Err(error.damage()),
+            ReadError::Storage(error) => Err(error.impact()),
             ReadError::OutOfRange { .. } | ReadError::Remote(_) | ReadError::Lost { .. } => Ok(()),
         };
-        if let (Err(Damage::Log), Some(segment)) = (examined, self.segments.first()) {
+        if let (Err(Impact::Log), Some(segment)) = (examined, self.segments.first()) {
             segment.files.findings.suspect_files();
         }
     }
@@ -85,7 +85,7 @@ pub(in crate::log) fn discard_unreadable_aborts(
     unsynced: &mut Unsynced,
 ) -> Result<(), StorageError> {
     for segment in log.segments.iter() {
-        if segment.aborted().is_err_and(|error| error.damage() == Damage::Log) {
+        if segment.aborted().is_err_and(|error| error.impact() == Impact::Log) {
             // The transactions in this index may have begun in any earlier segment, so verify those segments too.
             log.mark_aborts_unverified(0..segment.base_offset + 1);
             segment.with_indexes(|indexes, files| indexes.txn.discard(files))?;

@@ -1,6 +1,7 @@
 //! The manifest of a log: a file in its directory that lists its closed segments and its lost offsets. With it, startup
 //! finds missing and short segments without reading any ([`super::startup_check`]), also in a compacted log. It also
-//! holds the [`NewestGap`], the [`InSync`] entry, the [`DeletedPrefix`] and the [`History`] of the log's compaction.
+//! holds the [`NewestGap`], the [`IsrMembership`] entry, the [`DeletedPrefix`] and the [`History`] of the log's
+//! compaction.
 //!
 //! The log's owner writes it. Its name ends with `.deleted`, so Kafka and earlier releases remove it when they open the
 //! log. They therefore never leave an outdated manifest behind.
@@ -46,7 +47,7 @@ impl ListedSegment {
 /// Records that the replica was in the ISR in this partition epoch. As long as its log reaches `end_offset`, it has
 /// every record that was committed until then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct InSync {
+pub struct IsrMembership {
     pub partition_epoch: i32,
     pub end_offset: i64,
 }
@@ -84,7 +85,7 @@ pub(in crate::log) struct Listing {
     pub gap: NewestGap,
     pub history: Option<History>,
     pub deleted: Option<DeletedPrefix>,
-    pub in_sync: Option<InSync>,
+    pub isr_membership: Option<IsrMembership>,
 }
 
 impl Listing {
@@ -111,8 +112,8 @@ impl Listing {
                         epoch.try_into().ok().map(|leader_epoch| DeletedPrefix { end_offset, leader_epoch });
                 }
                 ("in-sync", &[epoch, end_offset]) => {
-                    listing.in_sync =
-                        epoch.try_into().ok().map(|partition_epoch| InSync { partition_epoch, end_offset });
+                    listing.isr_membership =
+                        epoch.try_into().ok().map(|partition_epoch| IsrMembership { partition_epoch, end_offset });
                 }
                 _ => {}
             }
@@ -149,7 +150,7 @@ impl Listing {
         let gap = self.gap.0.iter().map(|gap| format!("gap {} {}", gap.start, gap.end));
         let mut out = String::new();
         let deleted = self.deleted.map(|it| format!("deleted {} {}", it.end_offset, it.leader_epoch));
-        let in_sync = self.in_sync.map(|it| format!("in-sync {} {}", it.partition_epoch, it.end_offset));
+        let isr_membership = self.isr_membership.map(|it| format!("in-sync {} {}", it.partition_epoch, it.end_offset));
         // `may_hide_loss` relies on the order of the first two kinds.
         for text in history
             .chain(lost)
@@ -157,7 +158,7 @@ impl Listing {
             .chain(deleting)
             .chain(gap)
             .chain(deleted)
-            .chain(in_sync)
+            .chain(isr_membership)
             .chain(self.segments.iter().map(|segment| line("segment", segment)))
         {
             // Writing to a String cannot fail.
@@ -192,7 +193,7 @@ pub(in crate::log) struct Manifest {
     /// The number of updates that were appended since the file was last rewritten.
     pub updates: u32,
     pub deleted: Option<DeletedPrefix>,
-    pub in_sync: Option<InSync>,
+    pub isr_membership: Option<IsrMembership>,
     /// The CRC of the file; 0 if there is none.
     pub written: u32,
     /// Whether the last write has failed.
@@ -290,7 +291,7 @@ impl ManifestWriter<'_> {
             gap: manifest.gap.clone(),
             history: self.history,
             deleted: manifest.deleted,
-            in_sync: manifest.in_sync,
+            isr_membership: manifest.isr_membership,
         }
         .encode();
         let crc = crc32c::crc32c(text.as_bytes());
@@ -349,12 +350,12 @@ mod tests {
     fn a_corrupt_manifest_loses_entries_but_has_no_wrong_ones() {
         let segment = |base_offset| ListedSegment { base_offset, size: 700, offsets: base_offset..base_offset + 10 };
         let segments = vec![segment(0), segment(20)];
-        let in_sync = Some(InSync { partition_epoch: 7, end_offset: 30 });
+        let isr_membership = Some(IsrMembership { partition_epoch: 7, end_offset: 30 });
         let deleted = Some(DeletedPrefix { end_offset: 5, leader_epoch: 2 });
         let history = Some(History::parse(&[4, 9, 20, 2, 3, 30, 1_000, 500]).unwrap());
         let (wanted, deleting, lost) = (vec![segment(10)], vec![segment(30)], vec![10..20, 25..26]);
         let gap = NewestGap(Some(27..29));
-        let whole = Listing { history, deleted, in_sync, segments, wanted, deleting, lost, gap };
+        let whole = Listing { history, deleted, isr_membership, segments, wanted, deleting, lost, gap };
         let bytes = whole.encode().into_bytes();
         assert_eq!(Listing::parse(&bytes), whole);
         for at in 0..bytes.len() {
@@ -362,12 +363,12 @@ mod tests {
             flipped[at] ^= 1;
             assert!(Listing::is_corrupt(&flipped) && !Listing::is_corrupt(&bytes), "byte {at}");
             assert!(Listing::is_at_worst_torn(&bytes[..at]), "byte {at}");
-            for Listing { history, segments, wanted, deleting, lost, gap, deleted, in_sync } in
+            for Listing { history, segments, wanted, deleting, lost, gap, deleted, isr_membership } in
                 [Listing::parse(&flipped), Listing::parse(&bytes[..at])]
             {
                 assert!(history.is_none() || history == whole.history, "byte {at}");
                 assert!(deleted.is_none() || deleted == whole.deleted, "byte {at}");
-                assert!(in_sync.is_none() || in_sync == whole.in_sync, "byte {at}");
+                assert!(isr_membership.is_none() || isr_membership == whole.isr_membership, "byte {at}");
                 assert!(segments.iter().all(|it| whole.segments.contains(it)), "byte {at}");
                 assert!(wanted.iter().all(|it| whole.wanted.contains(it)), "byte {at}");
                 assert!(deleting.iter().all(|it| whole.deleting.contains(it)), "byte {at}");

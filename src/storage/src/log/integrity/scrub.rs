@@ -9,7 +9,7 @@
 use super::checked_ranges::{Cursor, IndexEntries};
 use super::segment_check::SegmentCheck;
 use crate::log::LogSnapshot;
-use crate::log::error::{Damage, ReadError, StorageError};
+use crate::log::error::{Impact, ReadError, StorageError};
 use crate::log::index::{OffsetEntry, TimeEntry};
 use crate::log::reader::BatchPosition;
 use crate::log::segment::Segment;
@@ -180,7 +180,7 @@ impl IndexComparison {
                 times: times.iter().map(TimeEntry::decode).collect(),
                 ..IndexComparison::default()
             }),
-            Err(error) if error.damage() == Damage::Log => {
+            Err(error) if error.impact() == Impact::Log => {
                 Ok(IndexComparison { is_wrong: true, ..IndexComparison::default() })
             }
             Err(error) => Err(error),

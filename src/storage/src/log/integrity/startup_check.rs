@@ -123,8 +123,9 @@ impl<'a> Suspicion<'a> {
     pub fn suspect(&mut self, segments: &[Arc<Segment>], orphans: &[(i64, bool)]) -> Result<(), LogError> {
         let size_at =
             |base: i64| segments.binary_search_by_key(&base, |s| s.base_offset).ok().map(|at| segments[at].size());
-        let Listing { segments: listed, mut wanted, lost, deleted, in_sync, .. } = std::mem::take(&mut self.listing);
-        self.manifest.in_sync = in_sync;
+        let Listing { segments: listed, mut wanted, lost, deleted, isr_membership, .. } =
+            std::mem::take(&mut self.listing);
+        self.manifest.isr_membership = isr_membership;
         self.manifest.deleted = deleted;
         let checks_versions = self.context.config.compact && !self.is_swapping;
         if checks_versions {
@@ -280,10 +281,11 @@ impl<'a> Suspicion<'a> {
         let manifest = std::mem::take(&mut self.manifest);
         wanted.retain(|segment| !manifest.wanted.contains(segment));
         wanted.extend(manifest.wanted);
-        let in_sync = manifest.in_sync.filter(|in_sync| in_sync.end_offset <= log_end_offset);
+        let isr_membership =
+            manifest.isr_membership.filter(|isr_membership| isr_membership.end_offset <= log_end_offset);
         let mut gap = std::mem::take(&mut self.gaps.newest);
         gap.truncate(log_end_offset);
-        Manifest { wanted, in_sync, gap, ..manifest }
+        Manifest { wanted, isr_membership, gap, ..manifest }
     }
 
     /// Removes the indexes of missing segments. The manifest must have recorded the loss.

@@ -8,11 +8,11 @@ use super::checked_ranges::CorruptRange;
 use super::diagnosis::{discard_unreadable_aborts, examine_skipped_corruption, find_shrunk, write_corrected_indexes};
 use super::gaps::{gap_at_end, last_gap};
 use super::lost_offsets::LostOffsets;
-use super::manifest::{DeletedPrefix, InSync, ListedSegment, Listing, Manifest, ManifestWriter, SyncTime};
+use super::manifest::{DeletedPrefix, IsrMembership, ListedSegment, Listing, Manifest, ManifestWriter, SyncTime};
 use super::scrub::{Scrub, ScrubScope};
 use super::startup_check::Suspicion;
 use crate::log::Log;
-use crate::log::error::{Damage, LogError, ReadError, StorageError};
+use crate::log::error::{Impact, LogError, ReadError, StorageError};
 use crate::log::files::{CLEANED_SUFFIX, DELETED_SUFFIX, LOG_SUFFIX, SWAP_SUFFIX, file_name, offset_of_name};
 use crate::log::segment::Segment;
 use ottla_base::clock::Now;
@@ -39,8 +39,8 @@ impl Integrity {
         self.manifest.as_ref().is_some_and(|manifest| manifest.is_stale)
     }
 
-    pub fn in_sync(&self) -> Option<InSync> {
-        self.manifest.as_ref()?.in_sync
+    pub fn isr_membership(&self) -> Option<IsrMembership> {
+        self.manifest.as_ref()?.isr_membership
     }
 
     /// Sets [`Manifest::replacing`] in memory.
@@ -258,34 +258,34 @@ impl Log {
         let stepped = scrub.step(&self.snapshot(), bytes_max);
         self.note_findings()?;
         match stepped {
-            Err(ReadError::Storage(error)) if error.damage() == Damage::Directory => Err(error),
+            Err(ReadError::Storage(error)) if error.impact() == Impact::Directory => Err(error),
             stepped => Ok(!matches!(stepped, Ok(None))),
         }
     }
 
     /// Records the replica's ISR membership in the manifest, which the log's next flush syncs. If that entry is lost,
     /// an election waits for more replicas.
-    pub fn note_in_sync(&mut self, in_sync: InSync) {
-        if self.integrity.in_sync() == Some(in_sync) {
+    pub fn note_isr_membership(&mut self, isr_membership: IsrMembership) {
+        if self.integrity.isr_membership() == Some(isr_membership) {
             return self.retry_manifest();
         }
-        self.integrity.manifest.iter_mut().for_each(|manifest| manifest.in_sync = Some(in_sync));
-        self.append_to_manifest(&Listing { in_sync: Some(in_sync), ..Listing::default() });
+        self.integrity.manifest.iter_mut().for_each(|manifest| manifest.isr_membership = Some(isr_membership));
+        self.append_to_manifest(&Listing { isr_membership: Some(isr_membership), ..Listing::default() });
     }
 
-    /// Drops an [`InSync`] entry from after `partition_epoch`, the current one: the controllers have lost that
+    /// Drops an [`IsrMembership`] entry from after `partition_epoch`, the current one: the controllers have lost that
     /// metadata.
-    pub fn forget_in_sync_after(&mut self, partition_epoch: i32) {
-        let is_later = |note: &mut InSync| note.partition_epoch > partition_epoch;
-        if self.integrity.manifest.as_mut().and_then(|manifest| manifest.in_sync.take_if(is_later)).is_some() {
+    pub fn forget_isr_membership_after(&mut self, partition_epoch: i32) {
+        let is_later = |note: &mut IsrMembership| note.partition_epoch > partition_epoch;
+        if self.integrity.manifest.as_mut().and_then(|manifest| manifest.isr_membership.take_if(is_later)).is_some() {
             self.update_manifest();
         }
     }
 
     /// Returns the last partition epoch up to which this log is known to have every committed record.
     pub fn in_sync_epoch(&self) -> Option<i32> {
-        let in_sync = self.integrity.in_sync()?;
-        (in_sync.end_offset <= self.log_end_offset).then_some(in_sync.partition_epoch)
+        let isr_membership = self.integrity.isr_membership()?;
+        (isr_membership.end_offset <= self.log_end_offset).then_some(isr_membership.partition_epoch)
     }
 
     /// Returns what DeleteRecords is known to have removed.
@@ -321,7 +321,7 @@ impl Log {
     /// file, which needs no disk space; a later call writes it.
     pub(in crate::log) fn write_manifest(&mut self) -> Result<(), StorageError> {
         let Some(Err(error)) = self.manifest_writer().map(|mut writer| writer.replace()) else { return Ok(()) };
-        if error.damage() == Damage::Directory {
+        if error.impact() == Impact::Directory {
             return Err(error);
         }
         let unflushed = self.segments.get(self.recovery_point_index()..).unwrap_or_default();

@@ -45,7 +45,7 @@ impl ProducerStateManager {
                 self.snapshots.insert(offset);
                 Ok(Some(name))
             }
-            Err(error) if matches!(Failure::of(&error), Failure::Room) => {
+            Err(error) if matches!(Failure::of(&error), Failure::Space) => {
                 tracing::warn!(
                     "Cannot write the producer snapshot of {} at offset {offset}: the disk is full. No records are \
                      affected, but the next startup may take longer. Free disk space on that volume.",

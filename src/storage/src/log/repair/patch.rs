@@ -25,7 +25,7 @@ pub(in crate::log) enum Content {
     Part(Scratch, Arc<dyn File>),
     /// The batches are written directly to segments that will replace the entire log, which saves a second copy on
     /// disk.
-    WholeLog(NewSegments),
+    EntireLog(NewSegments),
 }
 
 /// The state of the log when the patch was started, and a summary of the fetched batches.
@@ -51,8 +51,8 @@ impl Patch {
         self.bytes
     }
 
-    pub(in crate::log) fn is_whole_log(&self) -> bool {
-        matches!(self.content, Content::WholeLog(_))
+    pub(in crate::log) fn is_entire_log(&self) -> bool {
+        matches!(self.content, Content::EntireLog(_))
     }
 
     /// Skips the offsets before `offset`: the log has them, or they stay lost.
@@ -83,11 +83,11 @@ impl Patch {
         }
         for header in headers {
             // A copy of the whole log must reach the old end, or old segments would remain after it.
-            if next_offset >= end || header.base_offset >= end && !self.is_whole_log() {
+            if next_offset >= end || header.base_offset >= end && !self.is_entire_log() {
                 next_offset = next_offset.max(end);
                 break;
             }
-            if let Content::WholeLog(new) = &mut self.content {
+            if let Content::EntireLog(new) = &mut self.content {
                 new.begin_batch(header, &LostOffsets::default())?;
                 new.write(&bytes[size..size + header.size_in_bytes()])?;
             }
@@ -104,7 +104,7 @@ impl Patch {
         }
         match &mut self.content {
             Content::Part(scratch, file) => scratch.append(file.as_ref(), &bytes[..size])?,
-            Content::WholeLog(new) => new.release_buffer()?,
+            Content::EntireLog(new) => new.release_buffer()?,
         }
         self.bytes += size as u64;
         self.origin.fetched.add(self.next_offset..next_offset);

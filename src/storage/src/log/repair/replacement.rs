@@ -18,7 +18,7 @@ use std::{fmt, io};
 pub struct Replacement {
     /// The file of a patch that is merged with the old segments.
     part: Option<(Scratch, Arc<dyn File>)>,
-    is_whole_log: bool,
+    is_entire_log: bool,
     fetched_bytes: u64,
     pub(in crate::log) origin: Origin,
     pub(in crate::log) old: Vec<Arc<Segment>>,
@@ -53,13 +53,13 @@ impl Replacement {
         origin.fetched.ranges().iter().for_each(|fetched| lost.remove(fetched.clone()));
         let base_offset = old.first().map_or(i64::MAX, |first| first.base_offset).min(origin.first_offset);
         let (part, new) = match content {
-            Content::WholeLog(new) => (None, new),
+            Content::EntireLog(new) => (None, new),
             Content::Part(scratch, file) => {
                 (Some((scratch, file)), NewSegments::new(files, id, segment_bytes, base_offset))
             }
         };
         let old_end = segments[after].base_offset;
-        Replacement { is_whole_log: part.is_none(), part, fetched_bytes: bytes, origin, old, old_end, lost, new }
+        Replacement { is_entire_log: part.is_none(), part, fetched_bytes: bytes, origin, old, old_end, lost, new }
     }
 
     /// Returns the offsets that are repaired.
@@ -68,8 +68,8 @@ impl Replacement {
     }
 
     /// Whether nothing of the old segments is kept.
-    pub fn is_whole_log(&self) -> bool {
-        self.is_whole_log
+    pub fn is_entire_log(&self) -> bool {
+        self.is_entire_log
     }
 
     /// Returns how many bytes came from the other replica.
@@ -80,13 +80,13 @@ impl Replacement {
     /// Returns an upper bound on the bytes that [`Self::write`] adds to the disk.
     pub fn bytes_max(&self) -> u64 {
         let old_bytes: u64 = self.old.iter().map(|segment| segment.size()).sum();
-        if self.is_whole_log { 0 } else { self.fetched_bytes + old_bytes }
+        if self.is_entire_log { 0 } else { self.fetched_bytes + old_bytes }
     }
 
     /// Whether the new segments are synced, and can take the place of `offsets`. Merged segments always can, because
     /// they keep every intact batch. A copy of the entire log must reach the end of `offsets`.
     pub(in crate::log) fn replaces(&self, offsets: &Range<i64>) -> bool {
-        self.new.is_synced && (!self.is_whole_log || self.new.next_offset >= offsets.end)
+        self.new.is_synced && (!self.is_entire_log || self.new.next_offset >= offsets.end)
     }
 
     /// Writes and syncs the new segments, blocking on the disk.
@@ -100,7 +100,7 @@ impl Replacement {
             }
             self.copy_patch(&mut patch, i64::MAX)?;
         }
-        if self.is_whole_log && self.new.next_offset > self.old_end {
+        if self.is_entire_log && self.new.next_offset > self.old_end {
             // The copy replaces the active segment too. End it with an empty segment, because recovery would distrust a
             // last batch beyond the recovery point.
             self.new.begin_segment(self.new.next_offset)?;
@@ -178,7 +178,7 @@ impl Replacement {
                     patch.accept();
                 }
                 Next::Batch(_) | Next::End => return Ok(()),
-                Next::Bad(reason) => return Err(LogError::Refused(format!("{}: {reason}", scratch.name))),
+                Next::Bad(reason) => return Err(LogError::Rejected(format!("{}: {reason}", scratch.name))),
             }
         }
     }

@@ -31,12 +31,12 @@ impl Log {
         self.new_patch(first_offset, true)
     }
 
-    fn new_patch(&mut self, first_offset: i64, is_whole_log: bool) -> Result<Patch, LogError> {
+    fn new_patch(&mut self, first_offset: i64, is_entire_log: bool) -> Result<Patch, LogError> {
         self.check_online()?;
         let id = self.rng.next_u64();
-        let content = if is_whole_log {
+        let content = if is_entire_log {
             let base_offset = self.snapshot().segment_base_offset(first_offset).min(first_offset);
-            Content::WholeLog(NewSegments::new(&self.files, id, self.config.segment_bytes, base_offset))
+            Content::EntireLog(NewSegments::new(&self.files, id, self.config.segment_bytes, base_offset))
         } else {
             let (scratch, file) = Scratch::create(&self.files, id, "fetched")?;
             Content::Part(scratch, file)
@@ -61,11 +61,11 @@ impl Log {
         let epoch = self.epochs.epoch_for_offset(last).unwrap_or(0);
         // Use a very old timestamp. Without any, retention would measure the segment's age from now.
         let batch = BatchBuilder::new(last).partition_leader_epoch(epoch).last_offset(last).max_timestamp(1).build();
-        let refused = |error: &dyn fmt::Display| LogError::Refused(format!("{}: {error}", self.label));
-        match self.add_to_patch(&mut patch, &batch.map_err(|error| refused(&error))?, epoch, offsets.end) {
+        let rejected = |error: &dyn fmt::Display| LogError::Rejected(format!("{}: {error}", self.label));
+        match self.add_to_patch(&mut patch, &batch.map_err(|error| rejected(&error))?, epoch, offsets.end) {
             Ok(()) => Ok(patch),
             Err(AppendError::Storage(error)) => Err(error.into()),
-            Err(error) => Err(refused(&error)),
+            Err(error) => Err(rejected(&error)),
         }
     }
 
@@ -82,10 +82,10 @@ impl Log {
 
     /// Whether offsets from `offset` on still belong in `patch`. A patch covers about one segment, which is then
     /// written once.
-    pub fn has_room_in(&self, patch: &Patch, offset: i64) -> bool {
+    pub fn belongs_in(&self, patch: &Patch, offset: i64) -> bool {
         let segment_of = |offset: i64| self.segments.partition_point(|s| s.base_offset <= offset);
         let is_near = offset == patch.next_offset || segment_of(offset) == segment_of(patch.next_offset - 1);
-        patch.is_whole_log() || is_near && patch.bytes < u64::from(self.config.segment_bytes)
+        patch.is_entire_log() || is_near && patch.bytes < u64::from(self.config.segment_bytes)
     }
 
     /// Appends the fetched batches that start below `end` to the patch.
@@ -143,13 +143,13 @@ impl Log {
             }))?;
             if !replacement.lost.is_empty() && self.integrity.is_manifest_stale() {
                 self.list_replacing(None)?;
-                return Err(LogError::Refused(format!("{}: the manifest cannot be written", self.label)));
+                return Err(LogError::Rejected(format!("{}: the manifest cannot be written", self.label)));
             }
             if let Err(error) = self.swap_in(&replacement, &permit, now) {
                 self.health.on_partial_change(error.passes());
                 return Err(error);
             }
-            if replacement.is_whole_log() {
+            if replacement.is_entire_log() {
                 self.note_copied_in_full();
             }
         }

@@ -149,7 +149,7 @@ impl Indexes {
     /// them.
     pub fn seal_unless_disk_full(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<()> {
         match self.seal(files, base_offset) {
-            Err(error) if matches!(Failure::of(&error), Failure::Room) => {
+            Err(error) if matches!(Failure::of(&error), Failure::Space) => {
                 let offsets = self.offset.all(files)?;
                 let times = self.time.all(files)?;
                 self.offset.withdraw(files, &offsets)?;

@@ -4,7 +4,7 @@
 
 use super::Segment;
 use super::indexes::TimestampOffset;
-use crate::log::error::{Damage, ReadError, StorageError};
+use crate::log::error::{Impact, ReadError, StorageError};
 use crate::log::files::{TIME_INDEX_SUFFIX, lock};
 use crate::log::index::TimeEntry;
 use std::io;
@@ -55,7 +55,7 @@ impl Segment {
                 self.files.path(&self.name(TIME_INDEX_SUFFIX)).display()
             ),
             // The records of a file that has vanished are lost already, and must not stop retention.
-            Err(ReadError::Storage(error)) if error.damage() != Damage::Log => return Err(error),
+            Err(ReadError::Storage(error)) if error.impact() != Impact::Log => return Err(error),
             Ok(false) | Err(_) => {}
         }
         self.is_time_confirmed.store(true, Ordering::Release);

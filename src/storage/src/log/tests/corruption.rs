@@ -114,25 +114,25 @@ fn corruption_loses_only_the_affected_batch() {
         {
             let case = format!("{what}, batch {victim}, {crashed_at:?}, without indexes: {without_indexes}");
             let disk = disk.fork();
-            let damaged = &batches[victim];
-            disk.flip_bit(&segment_file(damaged.segment, ".log"), damaged.position + byte, bit).unwrap();
+            let corrupt = &batches[victim];
+            disk.flip_bit(&segment_file(corrupt.segment, ".log"), corrupt.position + byte, bit).unwrap();
             if without_indexes {
                 for suffix in [".index", ".timeindex"] {
-                    disk.remove_file(&segment_file(damaged.segment, suffix)).unwrap();
+                    disk.remove_file(&segment_file(corrupt.segment, suffix)).unwrap();
                 }
             }
             let mut end = CLEAN_END;
             for start in 0..3 {
                 let mut log = open(&disk, crashed_at.filter(|_| start == 0));
                 assert_eq!(log.log_end_offset(), end, "{case}");
-                for other in batches.iter().filter(|b| b.base != damaged.base) {
+                for other in batches.iter().filter(|b| b.base != corrupt.base) {
                     for offset in [other.base, other.last] {
                         let bytes = read(&mut log, offset).unwrap_or_else(|e| panic!("{case}: {offset}: {e}"));
                         assert!(bytes.starts_with(&other.bytes), "{case}: {offset}");
                     }
                 }
-                let found = read(&mut log, damaged.base);
-                let lost = damaged.base..damaged.last + 1;
+                let found = read(&mut log, corrupt.base);
+                let lost = corrupt.base..corrupt.last + 1;
                 assert!(
                     matches!(&found, Err(ReadError::Lost { offsets, .. }) if *offsets == lost),
                     "{case}: {found:?}"
@@ -154,8 +154,8 @@ fn adjacent_corruption_loses_only_the_affected_batches() {
     for (first, second) in CORRUPTIONS.iter().flat_map(|first| CORRUPTIONS.iter().map(move |second| (first, second))) {
         for (victim, crashed_at) in [(14, None), (14, Some(CLEAN_END)), (28, None)] {
             let disk = disk.fork();
-            for ((_, byte, bit), damaged) in [(first, &batches[victim]), (second, &batches[victim + 1])] {
-                disk.flip_bit(&segment_file(damaged.segment, ".log"), damaged.position + byte, *bit).unwrap();
+            for ((_, byte, bit), corrupt) in [(first, &batches[victim]), (second, &batches[victim + 1])] {
+                disk.flip_bit(&segment_file(corrupt.segment, ".log"), corrupt.position + byte, *bit).unwrap();
             }
             let case = format!("{} beside {}, batch {victim}, {crashed_at:?}", first.0, second.0);
             let mut log = open(&disk, crashed_at);
@@ -240,10 +240,10 @@ fn intact_batches_after_a_torn_write_are_set_aside() {
     let (disk, batches) = closed_log();
     for victim in [0, 5, 14] {
         let disk = disk.fork();
-        let damaged = &batches[victim];
-        disk.flip_bit(&segment_file(damaged.segment, ".log"), damaged.position + 70, 0).unwrap();
+        let corrupt = &batches[victim];
+        disk.flip_bit(&segment_file(corrupt.segment, ".log"), corrupt.position + 70, 0).unwrap();
         let mut log = open(&disk, Some(0));
-        assert_eq!(log.log_end_offset(), damaged.base);
+        assert_eq!(log.log_end_offset(), corrupt.base);
         append(&mut log, batch(1, 5, 1_700_000_000_500));
         drop(log);
         let kept = aside(&disk);
@@ -251,7 +251,7 @@ fn intact_batches_after_a_torn_write_are_set_aside() {
             assert!(kept.windows(later.bytes.len()).any(|w| w == later.bytes), "{} behind {victim}", later.base);
         }
         let log = open(&disk, Some(0));
-        assert_eq!(log.log_end_offset(), damaged.base + 1);
+        assert_eq!(log.log_end_offset(), corrupt.base + 1);
         assert_eq!(aside(&disk), kept, "a start without damage sets nothing aside");
     }
 }
@@ -385,8 +385,8 @@ fn a_follower_appends_and_truncates_messages_of_old_formats() {
     let disk = disk();
     let mut log = open(&disk, None);
     // The last message is partial, as after a size limit.
-    let cut = Bytes::copy_from_slice(&old[..old.len() - 1]);
-    log.append_as_follower(&cut, EPOCH, now(1)).unwrap();
+    let truncated = Bytes::copy_from_slice(&old[..old.len() - 1]);
+    log.append_as_follower(&truncated, EPOCH, now(1)).unwrap();
     assert_eq!(log.log_end_offset(), 90);
     // Truncate within the message set that holds offsets 80 to 89.
     assert!(log.truncate_to(85, now(1)).unwrap());
@@ -535,7 +535,7 @@ fn a_startup_that_runs_out_of_descriptors_can_be_retried_without_loss() {
     let before = (known(&log), log.log_end_offset());
     log.close_clean(now(3)).unwrap();
     drop(log);
-    let mut refused = 0;
+    let mut rejected = 0;
     for left in 0.. {
         let disk = disk.fork();
         disk.set_descriptors(Some(left));
@@ -552,9 +552,9 @@ fn a_startup_that_runs_out_of_descriptors_can_be_retried_without_loss() {
             }
             Err(error) => assert!(error.passes(), "{error}"),
         }
-        refused += 1;
+        rejected += 1;
     }
-    assert!(refused > 0);
+    assert!(rejected > 0);
 }
 
 #[test]

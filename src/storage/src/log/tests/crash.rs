@@ -601,8 +601,8 @@ fn a_full_disk_rejects_appends_until_space_is_freed() {
         world.append(&mut log);
     }
     let end = log.log_end_offset();
-    for room in [0, 1, 60, 100] {
-        world.disk.set_capacity(Some(world.disk.used() + room));
+    for space in [0, 1, 60, 100] {
+        world.disk.set_capacity(Some(world.disk.used() + space));
         let batch = super::batch(5, 100, 1_700_000_000_000);
         let error = log.append_as_leader(&[batch], AppendOrigin::Client, world.epoch, now(1)).unwrap_err();
         assert!(matches!(&error, AppendError::Storage(e) if e.is_disk_full()), "{error}");
@@ -717,14 +717,14 @@ fn an_append_without_descriptors_fails_and_the_next_one_succeeds() {
             let mut append =
                 || log.append_as_leader(&transactional(-1, true), AppendOrigin::Coordinator, world.epoch + 1, now(1));
             world.disk.set_descriptors(Some(left));
-            let refused = append().is_err();
+            let rejected = append().is_err();
             world.disk.set_descriptors(None);
-            if refused {
+            if rejected {
                 assert_eq!(append().unwrap().first_offset, end, "{left} {flush_messages} {is_cut}");
             }
             assert!(!log.is_offline());
             assert_eq!(log.snapshot().aborted_transactions(0, end + 1).unwrap().last().unwrap().last_offset, end);
-            if !refused {
+            if !rejected {
                 assert!(left > 0);
                 break;
             }

@@ -73,7 +73,7 @@ fn kill_at_every_operation(config: &LogConfig, checkpointed: Range<i64>, change:
         disk.kill();
         assert!(!known.is_emptied(&disk, Path::new(DIR)), "operation {operation}");
         let mut log = open(&disk, config, known);
-        assert!(!known.is_cut_short(&log), "operation {operation}");
+        assert!(!known.is_truncated(&log), "operation {operation}");
         assert_no_alarm(&mut log);
         if is_over {
             assert!(has_succeeded && operation > 0);
@@ -104,7 +104,7 @@ fn a_kill_during_a_restart_at_the_leaders_start_raises_no_alarm() {
 fn a_kill_during_a_restart_after_the_remote_segments_raises_no_alarm() {
     let restart = |log: &mut Log| {
         let epochs = EpochCache::clone(&log.epochs);
-        log.start_behind_remote(0..20, epochs, &encode_snapshot(std::iter::empty()), now(2)).is_ok()
+        log.start_after_remote(0..20, epochs, &encode_snapshot(std::iter::empty()), now(2)).is_ok()
     };
     assert_eq!(kill_at_every_operation(&tiered(), 0..END, restart), 20..20);
 }

@@ -318,7 +318,7 @@ fn a_gap_that_a_truncation_brings_to_the_end_of_the_log_stays() {
 #[test]
 fn no_crash_while_the_manifest_changes_turns_an_old_gap_into_a_loss() {
     let changes: [fn(&mut Log); 3] = [
-        |log| log.note_in_sync(InSync { partition_epoch: 1, end_offset: 12 }),
+        |log| log.note_isr_membership(IsrMembership { partition_epoch: 1, end_offset: 12 }),
         |log| drop(log.roll(None, now(2))),
         |log| drop(log.increment_log_start_offset(9).and_then(|_| log.delete_old_segments(now(2)))),
     ];
@@ -643,7 +643,10 @@ fn a_log_with_a_gap_or_a_loss_syncs_its_manifest_only_to_delete_segments() {
         log.set_high_watermark(12);
         let prefix = DeletedPrefix { end_offset: 3, leader_epoch: EPOCH };
         for partition_epoch in 1..=2 {
-            assert_eq!(syncs_of(&disk, || log.note_in_sync(InSync { partition_epoch, end_offset: 12 })), 0);
+            assert_eq!(
+                syncs_of(&disk, || log.note_isr_membership(IsrMembership { partition_epoch, end_offset: 12 })),
+                0
+            );
         }
         assert_eq!(syncs_of(&disk, || assert!(append(&mut log, &[14]) && append(&mut log, &[17]))), 0);
         assert_eq!(syncs_of(&disk, || log.delete_prefix(prefix).unwrap()), 0);

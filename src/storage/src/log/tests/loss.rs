@@ -170,7 +170,7 @@ impl World {
     }
 }
 
-fn cut(disk: &SimStorage, base: i64, len: u64) {
+fn truncate(disk: &SimStorage, base: i64, len: u64) {
     disk.open(&path(base, ".log"), OpenMode::ReadWrite).unwrap().set_len(len).unwrap();
 }
 
@@ -192,12 +192,12 @@ fn startup_detects_a_missing_or_short_segment_and_remembers_it_until_it_is_resto
     for (config, base, is_clean) in
         [(plain(), 0, true), (plain(), 20, false), (compacted(), 0, false), (compacted(), 30, true)]
     {
-        let mut whole = World::filled(config);
-        let (size, bytes) = (whole.batch_size(), whole.disk.read(&path(base, ".log")).unwrap());
+        let mut intact = World::filled(config);
+        let (size, bytes) = (intact.batch_size(), intact.disk.read(&path(base, ".log")).unwrap());
         for (len, lost_from) in [(None, 0), (Some(0), 0), (Some(9 * size), 9), (Some(4 * size + 30), 4)] {
             let (lost, case) = (base + lost_from..base + 10, format!("segment {base}, {len:?} bytes"));
-            let mut world = whole.restart(is_clean, |disk| match len {
-                Some(len) => cut(disk, base, len),
+            let mut world = intact.restart(is_clean, |disk| match len {
+                Some(len) => truncate(disk, base, len),
                 None => remove(disk, base, ALL_FILES),
             });
             for _ in 0..2 {
@@ -268,7 +268,7 @@ fn a_sole_replica_accepts_the_loss_of_only_its_oldest_and_renamed_segments() {
     let mut world = World::filled(plain()).restart(true, |disk| {
         [0, 30].into_iter().for_each(|base| remove(disk, base, &[".log"]));
         disk.rename(&path(20, ".log"), &path(20, ".log.bak")).unwrap();
-        cut(disk, 10, 0);
+        truncate(disk, 10, 0);
     });
     world.log.accept_removed_segments().unwrap();
     // The offsets up to the next segment count as those of the renamed one.
@@ -280,24 +280,24 @@ fn a_sole_replica_accepts_the_loss_of_only_its_oldest_and_renamed_segments() {
 
 #[test]
 fn a_sole_replica_that_is_compacted_gives_up_its_oldest_segment_only_if_that_is_renamed() {
-    let mut whole = World::filled(compacted());
-    let mut world = whole.restart(true, |disk| remove(disk, 0, &[".log"]));
+    let mut intact = World::filled(compacted());
+    let mut world = intact.restart(true, |disk| remove(disk, 0, &[".log"]));
     world.log.accept_removed_segments().unwrap();
     assert_eq!((world.log.log_start_offset(), world.log.lost().to_string().as_str()), (0, "0 to 9"));
-    let mut world = whole.restart(true, |disk| disk.rename(&path(0, ".log"), &path(0, ".log.bak")).unwrap());
+    let mut world = intact.restart(true, |disk| disk.rename(&path(0, ".log"), &path(0, ".log.bak")).unwrap());
     world.log.accept_removed_segments().unwrap();
     assert_eq!((world.log.log_start_offset(), world.log.lost().is_empty()), (10, true));
 }
 
 #[test]
 fn without_a_manifest_the_indexes_reveal_a_loss() {
-    let mut whole = World::filled(compacted());
-    let size = whole.batch_size();
+    let mut intact = World::filled(compacted());
+    let size = intact.batch_size();
     for (base, len, lost) in [(0, None, 0..10), (20, None, 20..30), (20, Some(0), 20..30), (20, Some(size), 21..30)] {
-        let mut world = whole.restart(true, |disk| {
+        let mut world = intact.restart(true, |disk| {
             remove_manifest(disk);
             match len {
-                Some(len) => cut(disk, base, len),
+                Some(len) => truncate(disk, base, len),
                 None => remove(disk, base, &[".log"]),
             }
         });
@@ -308,15 +308,15 @@ fn without_a_manifest_the_indexes_reveal_a_loss() {
 
 #[test]
 fn the_gaps_of_compaction_are_no_loss() {
-    let mut whole = World::with_gaps();
-    let (kept, bytes) = (whole.consume(0), whole.disk.read(&path(10, ".log")).unwrap());
+    let mut intact = World::with_gaps();
+    let (kept, bytes) = (intact.consume(0), intact.disk.read(&path(10, ".log")).unwrap());
     assert!(kept.0.len() < 30 && kept.1.is_none(), "{kept:?}");
-    let mut gone = whole.restart(true, |disk| remove(disk, 10, ALL_FILES));
+    let mut gone = intact.restart(true, |disk| remove(disk, 10, ALL_FILES));
     assert_eq!(gone.consume(0), (Vec::from_iter(0..6), Some(10..20)));
     assert_eq!(gone.consume(7), (Vec::new(), Some(10..20)), "from a gap before the loss");
     let put_back = gone.restart(true, |disk| disk.write_atomically(&path(10, ".log"), &bytes).unwrap());
-    whole.log.set_config(plain());
-    for mut world in [put_back, whole.restart(true, |_| {}), whole.restart(false, remove_manifest)] {
+    intact.log.set_config(plain());
+    for mut world in [put_back, intact.restart(true, |_| {}), intact.restart(false, remove_manifest)] {
         assert_nothing_is_lost(&mut world.log);
         assert_eq!(world.consume(0), kept);
     }
@@ -324,11 +324,11 @@ fn the_gaps_of_compaction_are_no_loss() {
 
 #[test]
 fn no_crash_during_compaction_retention_or_truncation_looks_like_a_loss() {
-    let mut whole = World::with_gaps();
+    let mut intact = World::with_gaps();
     for offset in 0..20 {
-        whole.put(&format!("key {offset:02}"));
+        intact.put(&format!("key {offset:02}"));
     }
-    whole.roll();
+    intact.roll();
     let jobs: [fn(&mut World); 3] = [
         |world| _ = world.compact(),
         |world| drop(world.log.increment_log_start_offset(40).and_then(|_| world.log.delete_old_segments(now(5)))),
@@ -336,7 +336,7 @@ fn no_crash_during_compaction_retention_or_truncation_looks_like_a_loss() {
     ];
     for (job, recovery_point) in jobs.into_iter().zip([65, 65, 13]) {
         for op in 0.. {
-            let mut world = whole.restart(true, |_| {});
+            let mut world = intact.restart(true, |_| {});
             world.log.close_clean(now(4)).unwrap();
             world.disk.sync_all(Path::new("/")).unwrap();
             world.disk.stop_at(world.disk.ops() + op);
@@ -362,16 +362,16 @@ fn no_crash_during_compaction_retention_or_truncation_looks_like_a_loss() {
 
 #[test]
 fn a_segment_that_is_lost_after_a_kill_during_compaction_is_detected() {
-    let mut whole = World::with_gaps();
+    let mut intact = World::with_gaps();
     for offset in [0, 1, 12, 13, 14, 15, 30] {
-        whole.put(&format!("key {offset:02}"));
+        intact.put(&format!("key {offset:02}"));
     }
-    whole.roll();
-    let mut cleaned = whole.restart(true, |_| {});
+    intact.roll();
+    let mut cleaned = intact.restart(true, |_| {});
     assert!(cleaned.compact());
     let (live, _) = cleaned.consume(0);
     for op in 0.. {
-        let mut world = whole.restart(true, |_| {});
+        let mut world = intact.restart(true, |_| {});
         world.disk.stop_at(world.disk.ops() + op);
         world.compact();
         let World { disk, log } = world;
@@ -400,12 +400,12 @@ fn a_segment_that_is_lost_after_a_kill_during_compaction_is_detected() {
 
 #[test]
 fn no_wrong_bit_of_an_old_batch_is_served() {
-    let mut whole = World::filled(plain());
-    let size = whole.batch_size();
+    let mut intact = World::filled(plain());
+    let size = intact.batch_size();
     for offset in [0, 14, 19, 20, 42] {
         for byte in (0..20).chain([26, 40, size - 1]) {
             let (file, position) = (path(offset / 10 * 10, ".log"), (offset % 10) as u64 * size + byte);
-            let mut world = whole.restart(true, |disk| disk.flip_bit(&file, position, (offset % 3) as u8).unwrap());
+            let mut world = intact.restart(true, |disk| disk.flip_bit(&file, position, (offset % 3) as u8).unwrap());
             world.assert_loses(offset..offset + 1, &format!("byte {byte} of batch {offset}"));
         }
     }
@@ -413,15 +413,15 @@ fn no_wrong_bit_of_an_old_batch_is_served() {
 
 #[test]
 fn of_two_batches_that_claim_an_offset_between_gaps_neither_is_served() {
-    let mut whole = World::new(compacted());
+    let mut intact = World::new(compacted());
     for offset in [0, 4, 6, 10, 14, 20] {
         let batch = BatchBuilder::new(offset).append_kv(TIME, Some(b"key"), None).build().unwrap();
-        whole.log.append_as_follower(&batch, 3, now(1)).unwrap();
+        intact.log.append_as_follower(&batch, 3, now(1)).unwrap();
     }
-    let size = whole.log.snapshot().size() / 6;
+    let size = intact.log.snapshot().size() / 6;
     // Offset 4 becomes 6, or 6 becomes 4.
     for batch in [1, 2] {
-        let mut world = whole.restart(true, |disk| disk.flip_bit(&path(0, ".log"), batch * size + 7, 1).unwrap());
+        let mut world = intact.restart(true, |disk| disk.flip_bit(&path(0, ".log"), batch * size + 7, 1).unwrap());
         assert_eq!(world.consume(0), (vec![0], Some(1..10)), "batch {batch}");
         assert_eq!(world.consume(10), (vec![10, 14, 20], None), "batch {batch}");
     }
@@ -446,10 +446,10 @@ fn bytes_from_before_a_restart_are_checked_once_and_new_ones_never() {
 #[test]
 fn a_wrong_checkpoint_of_leader_epochs_costs_no_batch() {
     let checkpoint = Path::new(DIR).join("leader-epoch-checkpoint");
-    let mut whole = World::filled(plain());
+    let mut intact = World::filled(plain());
     for text in ["0\n1\n7 0\n", "0\n2\n1 0\n3 20\n", "0\n2\n3 0\n4 44\n"] {
         assert_nothing_is_lost(
-            &mut whole.restart(true, |disk| disk.write_atomically(&checkpoint, text.as_bytes()).unwrap()).log,
+            &mut intact.restart(true, |disk| disk.write_atomically(&checkpoint, text.as_bytes()).unwrap()).log,
         );
     }
 }
@@ -467,7 +467,7 @@ fn the_scrubber_finds_corruption_and_files_that_vanish_or_shrink() {
     let harms: [(fn(&SimStorage, u64), Range<i64>); 3] = [
         (|disk, size| disk.flip_bit(&path(10, ".log"), 3 * size + 70, 0).unwrap(), 13..14),
         (|disk, _| remove(disk, 10, ALL_FILES), 10..20),
-        (|disk, size| cut(disk, 10, 4 * size + 5), 14..20),
+        (|disk, size| truncate(disk, 10, 4 * size + 5), 14..20),
     ];
     for (harm, lost) in harms {
         let mut world = World::filled(plain());
@@ -531,12 +531,12 @@ fn a_read_that_misses_its_file_leads_to_lost_offsets() {
 
 #[test]
 fn the_scrubber_rebuilds_wrong_indexes() {
-    let mut whole = World::filled(plain());
-    assert_eq!(scrub(&mut whole.log).rebuilt_indexes, 0);
+    let mut intact = World::filled(plain());
+    assert_eq!(scrub(&mut intact.log).rebuilt_indexes, 0);
     for file in [path(10, ".index"), path(10, ".timeindex")] {
-        let right = whole.disk.read(&file).unwrap();
+        let right = intact.disk.read(&file).unwrap();
         for byte in 0..right.len() as u64 {
-            let mut world = whole.restart(true, |disk| disk.flip_bit(&file, byte, 2).unwrap());
+            let mut world = intact.restart(true, |disk| disk.flip_bit(&file, byte, 2).unwrap());
             assert_eq!(scrub(&mut world.log).rebuilt_indexes, 1, "byte {byte} of {file:?}");
             assert_eq!(world.disk.read(&file).unwrap(), right, "byte {byte} of {file:?}");
             assert!(world.log.lost().is_empty());
@@ -560,11 +560,11 @@ fn with_an_abort() -> World {
 
 #[test]
 fn a_lost_index_of_aborts_is_rebuilt_for_its_first_reader_or_in_the_background() {
-    let mut whole = with_an_abort();
+    let mut intact = with_an_abort();
     let (right, aborted) =
-        (whole.disk.read(&path(2, ".txnindex")).unwrap(), whole.log.snapshot().aborted_transactions(0, 2));
+        (intact.disk.read(&path(2, ".txnindex")).unwrap(), intact.log.snapshot().aborted_transactions(0, 2));
     for has_reader in [true, false] {
-        let mut world = whole.restart(true, |disk| remove(disk, 2, &[".txnindex"]));
+        let mut world = intact.restart(true, |disk| remove(disk, 2, &[".txnindex"]));
         if has_reader {
             let log = world.log.snapshot();
             log.read(0, 1000, 5, true).unwrap();
@@ -611,9 +611,9 @@ fn a_marker_that_is_zeroed_after_its_magic_byte_still_aborts() {
 
 #[test]
 fn corruption_that_a_replay_skips_is_marked_as_lost_at_once() {
-    let mut whole = World::filled(plain());
-    let position = whole.batch_size();
-    let mut world = whole.restart(true, |disk| {
+    let mut intact = World::filled(plain());
+    let position = intact.batch_size();
+    let mut world = intact.restart(true, |disk| {
         disk.open(&path(40, ".log"), OpenMode::ReadWrite).unwrap().write_all_at(&[0; 30], position).unwrap();
     });
     world.put_transactional(7);
@@ -647,16 +647,16 @@ fn compaction_does_not_copy_corruption_below_the_log_start_offset() {
 
 #[test]
 fn a_recovery_keeps_a_leader_epoch_whose_only_batch_has_a_wrong_one() {
-    let mut whole = World::new(plain());
+    let mut intact = World::new(plain());
     for (offset, epoch) in [(0, 3), (1, 3), (2, 4), (3, 5), (4, 5)] {
         let mut batch = BatchBuilder::new(offset);
         batch.partition_leader_epoch(epoch).append_kv(TIME, None, Some(b"a value"));
-        whole.log.append_as_follower(&batch.build().unwrap(), 5, now(1)).unwrap();
+        intact.log.append_as_follower(&batch.build().unwrap(), 5, now(1)).unwrap();
     }
-    let position = whole.disk.read(&path(0, ".log")).unwrap().len() as u64 / 5 * 2;
+    let position = intact.disk.read(&path(0, ".log")).unwrap().len() as u64 / 5 * 2;
     // Epoch 4 becomes 68, or 0.
     for bit in [6, 2] {
-        let world = whole.restart(false, |disk| disk.flip_bit(&path(0, ".log"), position + 15, bit).unwrap());
+        let world = intact.restart(false, |disk| disk.flip_bit(&path(0, ".log"), position + 15, bit).unwrap());
         assert_eq!(world.log.lost().to_string(), "2 to 2", "bit {bit}");
         assert_eq!(world.log.epochs().epoch_for_offset(2), Some(4), "bit {bit}");
     }
@@ -664,14 +664,14 @@ fn a_recovery_keeps_a_leader_epoch_whose_only_batch_has_a_wrong_one() {
 
 #[test]
 fn recovery_keeps_a_leader_epoch_that_begins_with_a_corrupt_batch() {
-    let mut whole = World::new(plain());
-    whole.put("of epoch 3");
-    whole.roll();
+    let mut intact = World::new(plain());
+    intact.put("of epoch 3");
+    intact.roll();
     for offset in [1, 2] {
         let batch = BatchBuilder::new(offset).partition_leader_epoch(4).append_kv(TIME, None, Some(b"a value")).build();
-        whole.log.append_as_follower(&batch.unwrap(), 4, now(1)).unwrap();
+        intact.log.append_as_follower(&batch.unwrap(), 4, now(1)).unwrap();
     }
-    let world = whole.restart(false, |disk| disk.flip_bit(&path(1, ".log"), 70, 0).unwrap());
+    let world = intact.restart(false, |disk| disk.flip_bit(&path(1, ".log"), 70, 0).unwrap());
     assert_eq!((world.log.lost().to_string().as_str(), world.log.epochs().epoch_for_offset(1)), ("1 to 1", Some(4)));
 }
 
@@ -714,8 +714,8 @@ fn a_deleted_transaction_stays_ended_only_if_its_marker_may_be_lost() {
 
 #[test]
 fn a_log_with_a_loss_is_not_compacted() {
-    let mut whole = World::filled(compacted());
-    let mut world = whole.restart(true, |disk| disk.flip_bit(&path(10, ".log"), 13, 0).unwrap());
+    let mut intact = World::filled(compacted());
+    let mut world = intact.restart(true, |disk| disk.flip_bit(&path(10, ".log"), 13, 0).unwrap());
     assert!(!world.compact(), "the cleaner finds the corruption");
     assert!(!world.compact());
     assert_eq!(world.log.lost().to_string(), "10 to 10");
@@ -738,10 +738,10 @@ fn deletion_and_truncation_end_a_loss() {
 
 #[test]
 fn a_repair_is_judged_by_its_files_and_other_losses_stay() {
-    let mut whole = World::filled(plain());
-    let size = whole.batch_size() as usize;
-    let bytes = [10, 20].map(|base| whole.disk.read(&path(base, ".log")).unwrap()).concat();
-    let mut world = whole.restart(true, |disk| [0, 20].into_iter().for_each(|base| remove(disk, base, ALL_FILES)));
+    let mut intact = World::filled(plain());
+    let size = intact.batch_size() as usize;
+    let bytes = [10, 20].map(|base| intact.disk.read(&path(base, ".log")).unwrap()).concat();
+    let mut world = intact.restart(true, |disk| [0, 20].into_iter().for_each(|base| remove(disk, base, ALL_FILES)));
     assert_eq!(world.restart(true, |_| {}).log.lost().ranges(), [0..10, 20..30], "the loss remains before the swap");
     let with_gap = [&bytes[..size], &bytes[15 * size..]].concat();
     let world = world.restart(true, |disk| disk.write_atomically(&path(10, ".log.swap"), &with_gap).unwrap());
@@ -880,12 +880,12 @@ fn an_aborted_transaction_is_not_believed_to_start_before_an_earlier_marker_of_i
 
 #[test]
 fn zeros_that_end_within_a_base_offset_hide_no_loss() {
-    let mut whole = World::new(plain());
-    (0..300).for_each(|_| _ = whole.put("key"));
-    let size = whole.log.snapshot().size() as usize / 300;
+    let mut intact = World::new(plain());
+    (0..300).for_each(|_| _ = intact.put("key"));
+    let size = intact.log.snapshot().size() as usize / 300;
     for (victim, bytes) in [(290, 7), (290, 8), (299, 7), (299, 8)] {
         for is_clean in [true, false] {
-            let mut world = whole.restart(is_clean, |disk| {
+            let mut world = intact.restart(is_clean, |disk| {
                 let file = disk.open(&path(0, ".log"), OpenMode::ReadWrite).unwrap();
                 file.write_all_at(&vec![0; victim * size + bytes], 0).unwrap();
             });
@@ -898,11 +898,11 @@ fn zeros_that_end_within_a_base_offset_hide_no_loss() {
 
 #[test]
 fn an_intact_batch_between_two_corrupt_headers_stays_readable() {
-    let mut whole = World::new(plain());
-    (0..300).for_each(|_| _ = whole.put("key"));
-    let size = whole.log.snapshot().size() / 300;
+    let mut intact = World::new(plain());
+    (0..300).for_each(|_| _ = intact.put("key"));
+    let size = intact.log.snapshot().size() / 300;
     let flip_magic = |disk: &SimStorage, batch: u64| disk.flip_bit(&path(0, ".log"), batch * size + 16, 6).unwrap();
-    let mut world = whole.restart(true, |disk| [10, 12].into_iter().for_each(|batch| flip_magic(disk, batch)));
+    let mut world = intact.restart(true, |disk| [10, 12].into_iter().for_each(|batch| flip_magic(disk, batch)));
     assert_eq!(world.consume(11), (vec![11], Some(12..13)));
 }
 
@@ -919,9 +919,9 @@ fn recover_replica(disk: SimStorage, recovery_point: i64, high_watermark: i64) -
 
 #[test]
 fn batches_after_a_torn_write_confirm_no_offset() {
-    let mut whole = World::filled(plain());
+    let mut intact = World::filled(plain());
     for (recovery_point, torn) in [(40, 1), (40, 2), (41, 1), (41, 2)] {
-        let (size, disk) = (whole.batch_size(), whole.restart(true, |_| {}).disk);
+        let (size, disk) = (intact.batch_size(), intact.restart(true, |_| {}).disk);
         // Offset 40 becomes 41.
         disk.flip_bit(&path(40, ".log"), 7, 0).unwrap();
         let file = disk.open(&path(40, ".log"), OpenMode::ReadWrite).unwrap();
@@ -932,15 +932,15 @@ fn batches_after_a_torn_write_confirm_no_offset() {
 
 #[test]
 fn committed_corruption_after_a_gap_truncates_nothing() {
-    let mut whole = World::new(compacted());
+    let mut intact = World::new(compacted());
     for offset in [0, 5, 6, 7] {
         let batch = BatchBuilder::new(offset).append_kv(TIME, Some(b"key"), None).build().unwrap();
-        whole.log.append_as_follower(&batch, 3, now(1)).unwrap();
+        intact.log.append_as_follower(&batch, 3, now(1)).unwrap();
         if offset == 6 {
-            whole.roll();
+            intact.roll();
         }
     }
-    let (size, disk) = (whole.log.snapshot().size() / 4, whole.restart(true, |_| {}).disk);
+    let (size, disk) = (intact.log.snapshot().size() / 4, intact.restart(true, |_| {}).disk);
     disk.flip_bit(&path(0, ".log"), 2 * size + 67, 0).unwrap();
     assert_eq!(recover_replica(disk, 0, 8).log_end_offset(), 8);
 }
@@ -948,15 +948,15 @@ fn committed_corruption_after_a_gap_truncates_nothing() {
 #[test]
 fn neither_of_two_contradictory_leader_epochs_is_served() {
     for epochs in [&[0, 2, 2, 2][..], &[0, 2, 2, 3, 3], &[0, 2, 2]] {
-        let mut whole = World::new(plain());
+        let mut intact = World::new(plain());
         for (offset, epoch) in (0..).zip(epochs) {
             let mut batch = BatchBuilder::new(offset);
             batch.partition_leader_epoch(*epoch).append_kv(TIME, None, Some(b"a value"));
-            whole.log.append_as_follower(&batch.build().unwrap(), 3, now(1)).unwrap();
+            intact.log.append_as_follower(&batch.build().unwrap(), 3, now(1)).unwrap();
         }
-        let position = whole.log.snapshot().size() / epochs.len() as u64 * 2;
+        let position = intact.log.snapshot().size() / epochs.len() as u64 * 2;
         // The third epoch becomes 0.
-        let mut world = whole.restart(true, |disk| disk.flip_bit(&path(0, ".log"), position + 15, 1).unwrap());
+        let mut world = intact.restart(true, |disk| disk.flip_bit(&path(0, ".log"), position + 15, 1).unwrap());
         assert_eq!(world.consume(0), (vec![0], Some(1..3)), "{epochs:?}");
     }
 }

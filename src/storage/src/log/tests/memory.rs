@@ -118,7 +118,7 @@ fn a_repair_writes_each_response_before_it_waits_for_the_next() {
         let response = frames.batch(offset, 10_000);
         log.add_to_patch(&mut patch, &response, EPOCH, 100).unwrap();
         received.extend_from_slice(&response);
-        let Content::WholeLog(new) = &patch.content else { panic!("a compacted log is copied entirely") };
+        let Content::EntireLog(new) = &patch.content else { panic!("a compacted log is copied entirely") };
         assert_eq!(disk.read(&log.dir().join(&new.list[0].1.name)).unwrap(), received);
     }
     assert_eq!(frames.allocated(), 0);

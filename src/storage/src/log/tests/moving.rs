@@ -327,7 +327,7 @@ fn a_move_keeps_the_state_that_no_batch_shows() {
     append_up_to(&mut current, 3, 1);
     current.set_high_watermark(3);
     current.increment_log_start_offset(2).unwrap();
-    current.note_in_sync(InSync { partition_epoch: 4, end_offset: 3 });
+    current.note_isr_membership(IsrMembership { partition_epoch: 4, end_offset: 3 });
     let verification = current.start_verification(Producer { id: 6, epoch: 0 }, 0, false, now(1)).unwrap();
 
     assert!(future.take_over(&mut current, 2, ("t-0", "t-0.2-delete"), now(1)).unwrap());
@@ -380,7 +380,7 @@ fn an_exchange_that_fails_at_any_point_leaves_one_usable_log() {
         |disk, at| disk.set_descriptors(Some(at)),
     ];
     for (fault, power_cut) in faults.into_iter().flat_map(|fault| [(fault, false), (fault, true)]) {
-        let (mut refused, mut went_on) = (0, 0);
+        let (mut rejected, mut continued) = (0, 0);
         for at in 0.. {
             let (mut world, mut current, mut future) = pair();
             for _ in 0..10 {
@@ -393,10 +393,10 @@ fn an_exchange_that_fails_at_any_point_leaves_one_usable_log() {
             fault(&world.disk, at);
             let exchanged = future.take_over(&mut current, 0, ("t-0", "t-0.2-delete"), now(1));
             world.disk.calm();
-            refused += u32::from(exchanged.is_err());
+            rejected += u32::from(exchanged.is_err());
             // A log that cannot record that it was not replaced goes offline.
             if !current.is_offline() {
-                went_on += u32::from(exchanged.is_err());
+                continued += u32::from(exchanged.is_err());
                 world.append(&mut current).unwrap();
                 let dir = usize::from(current.dir().starts_with(DIRS[1]));
                 world.flush(&mut current, dir).unwrap();
@@ -411,7 +411,7 @@ fn an_exchange_that_fails_at_any_point_leaves_one_usable_log() {
                 break;
             }
         }
-        assert!(refused > 3 && went_on > 2, "{refused} {went_on}");
+        assert!(rejected > 3 && continued > 2, "{rejected} {continued}");
     }
 }
 

@@ -96,16 +96,16 @@ fn a_duplicate_returns_the_original_offset_and_a_sequence_gap_is_rejected() {
     assert_eq!((again.first_offset, again.last_offset), (2, 3));
     assert_eq!(again.log_append_time, 1_700_000_000_000);
     assert_eq!(log.log_end_offset(), 12);
-    let mut refuse = |b: AppendBatch| log.append_as_leader(&[b], AppendOrigin::Client, EPOCH, now(1)).unwrap_err();
+    let mut reject = |b: AppendBatch| log.append_as_leader(&[b], AppendOrigin::Client, EPOCH, now(1)).unwrap_err();
     assert!(
-        matches!(refuse(producer_batch(7, 0, 0, 2)), AppendError::OutOfOrderSequence(_)),
+        matches!(reject(producer_batch(7, 0, 0, 2)), AppendError::OutOfOrderSequence(_)),
         "older than five batches"
     );
-    assert!(matches!(refuse(producer_batch(7, 0, 13, 2)), AppendError::OutOfOrderSequence(_)), "a gap");
-    assert!(matches!(refuse(producer_batch(7, 1, 1, 2)), AppendError::OutOfOrderSequence(_)), "new epoch starts at 0");
+    assert!(matches!(reject(producer_batch(7, 0, 13, 2)), AppendError::OutOfOrderSequence(_)), "a gap");
+    assert!(matches!(reject(producer_batch(7, 1, 1, 2)), AppendError::OutOfOrderSequence(_)), "new epoch starts at 0");
     append(&mut log, producer_batch(7, 1, 0, 1));
-    let mut refuse = |b: AppendBatch| log.append_as_leader(&[b], AppendOrigin::Client, EPOCH, now(1)).unwrap_err();
-    assert!(matches!(refuse(producer_batch(7, 0, 12, 2)), AppendError::InvalidProducerEpoch(_)));
+    let mut reject = |b: AppendBatch| log.append_as_leader(&[b], AppendOrigin::Client, EPOCH, now(1)).unwrap_err();
+    assert!(matches!(reject(producer_batch(7, 0, 12, 2)), AppendError::InvalidProducerEpoch(_)));
     assert!(!append(&mut log, producer_batch(8, 5, 77, 1)).duplicate, "an unknown producer may start anywhere");
 }
 
@@ -602,8 +602,8 @@ fn the_topic_id_is_written_once_and_must_not_change() {
     drop(log);
     assert_eq!(open(&dir, LogConfig::default(), with(None)).topic_id(), Some(a));
     let disk = Arc::new(DiskStorage::new(SyncMode::Ephemeral));
-    let refused = Log::open(disk, &dir.path().join("topic-0"), LogConfig::default(), with(Some(b)), now(0));
-    assert!(matches!(refused, Err(LogError::InconsistentTopicId { .. })));
+    let rejected = Log::open(disk, &dir.path().join("topic-0"), LogConfig::default(), with(Some(b)), now(0));
+    assert!(matches!(rejected, Err(LogError::InconsistentTopicId { .. })));
     std::fs::write(dir.path().join("topic-0/partition.metadata"), "").unwrap();
     assert_eq!(open(&dir, LogConfig::default(), with(Some(b))).topic_id(), Some(b), "emptied by a power cut");
 }
@@ -621,8 +621,8 @@ fn records_without_a_topic_id_belong_to_no_topic_that_claims_them() {
     drop(log);
     open(&dir, LogConfig::default(), OpenParams::default()).claim(id).unwrap();
     lose_id();
-    let refused = open(&dir, LogConfig::default(), OpenParams::default()).claim(id);
-    assert!(matches!(refused, Err(LogError::InconsistentTopicId { .. })));
+    let rejected = open(&dir, LogConfig::default(), OpenParams::default()).claim(id);
+    assert!(matches!(rejected, Err(LogError::InconsistentTopicId { .. })));
 }
 
 #[test]
@@ -635,21 +635,21 @@ fn a_corrupt_topic_id_loses_no_records_and_gives_none_to_the_next_topic() {
     append(&mut log, batch(1, 10, 1000));
     drop(log);
     let path = dir.path().join("topic-0/partition.metadata");
-    let whole = std::fs::read(&path).unwrap();
-    let damaged = |at: usize, byte: u8| {
-        let mut bytes = whole.clone();
+    let intact = std::fs::read(&path).unwrap();
+    let corrupt = |at: usize, byte: u8| {
+        let mut bytes = intact.clone();
         bytes[at] = byte;
         bytes
     };
-    let (another, no_version, no_id) = (damaged(30, b'_'), damaged(3, 0xff), damaged(40, b'+'));
-    for left in [&whole[..32], &another, &no_version, &no_id] {
+    let (another, no_version, no_id) = (corrupt(30, b'_'), corrupt(3, 0xff), corrupt(40, b'+'));
+    for left in [&intact[..32], &another, &no_version, &no_id] {
         std::fs::write(&path, left).unwrap();
-        let refused = open(&dir, LogConfig::default(), OpenParams::default()).claim(next);
-        assert!(matches!(refused, Err(LogError::InconsistentTopicId { .. })), "{left:?}");
+        let rejected = open(&dir, LogConfig::default(), OpenParams::default()).claim(next);
+        assert!(matches!(rejected, Err(LogError::InconsistentTopicId { .. })), "{left:?}");
         let mut log = open(&dir, LogConfig::default(), OpenParams::default());
         log.claim(id).unwrap();
         assert_eq!((log.topic_id(), log.log_end_offset()), (Some(id), 1));
-        assert_eq!(std::fs::read(&path).unwrap(), whole, "the file is repaired");
+        assert_eq!(std::fs::read(&path).unwrap(), intact, "the file is repaired");
     }
 }
 

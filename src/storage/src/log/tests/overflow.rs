@@ -40,8 +40,8 @@ fn a_leader_cannot_take_a_follower_beyond_the_highest_offset() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(&dir, LogConfig::default(), OpenParams::default());
     for base_offset in [MAX_OFFSET - 1, i64::MAX - 1, i64::MAX, i64::MIN] {
-        let refused = log.append_as_follower(&batch_at(base_offset), EPOCH, now(1));
-        assert!(matches!(refused, Err(AppendError::OffsetOverflow { .. } | AppendError::Corrupt(_))), "{refused:?}");
+        let rejected = log.append_as_follower(&batch_at(base_offset), EPOCH, now(1));
+        assert!(matches!(rejected, Err(AppendError::OffsetOverflow { .. } | AppendError::Corrupt(_))), "{rejected:?}");
     }
     for offset in [MAX_OFFSET + 1, i64::MAX, -1, i64::MIN] {
         assert!(log.truncate_fully_and_start_at(offset, None, now(1)).is_err(), "{offset}");
@@ -77,8 +77,8 @@ fn checkpoints_out_of_range_cost_no_records() {
     let negative = OpenParams { log_start_offset: i64::MIN, recovery_point: i64::MIN, ..OpenParams::default() };
     let mut log = try_open(&dir, negative).unwrap();
     log.append_as_follower(&batch_at(0), EPOCH, now(1)).unwrap();
-    let refused = try_open(&dir, OpenParams { log_start_offset: i64::MAX, ..OpenParams::default() });
-    assert!(matches!(refused, Err(LogError::OffsetOverflow { .. })), "{refused:?}");
+    let rejected = try_open(&dir, OpenParams { log_start_offset: i64::MAX, ..OpenParams::default() });
+    assert!(matches!(rejected, Err(LogError::OffsetOverflow { .. })), "{rejected:?}");
     let params = OpenParams { clean_shutdown: false, recovery_point: i64::MAX, ..OpenParams::default() };
     assert_eq!(try_open(&dir, params).unwrap().log_end_offset(), 2);
 }

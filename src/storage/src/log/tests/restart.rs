@@ -218,12 +218,12 @@ fn fill(disk: &SimStorage) {
 enum Harm {
     Removed,
     Emptied,
-    CutShort,
+    Truncated,
     WrongBit,
 }
 
 impl Harm {
-    const ALL: [Harm; 4] = [Harm::Removed, Harm::Emptied, Harm::CutShort, Harm::WrongBit];
+    const ALL: [Harm; 4] = [Harm::Removed, Harm::Emptied, Harm::Truncated, Harm::WrongBit];
 
     fn apply(self, disk: &SimStorage, path: &Path, rng: &mut Rng) {
         let file = disk.open(path, OpenMode::ReadWrite).unwrap();
@@ -231,7 +231,7 @@ impl Harm {
         match self {
             Harm::Removed => disk.remove_file(path).unwrap(),
             Harm::Emptied => file.set_len(0).unwrap(),
-            Harm::CutShort => file.set_len(len.saturating_sub(1)).unwrap(),
+            Harm::Truncated => file.set_len(len.saturating_sub(1)).unwrap(),
             Harm::WrongBit if len > 0 => disk.flip_bit(path, rng.below(len), rng.below(8) as u8).unwrap(),
             Harm::WrongBit => {}
         }
@@ -279,7 +279,7 @@ impl Responses {
             match node.append(batch) {
                 // The segment is full, and there is no disk space to seal it.
                 Err(AppendError::Storage(error)) if error.is_disk_full() => {}
-                answer => assert_eq!(answer.map(|info| info.first_offset).ok(), Some(*offset), "{case}: {batch:?}"),
+                response => assert_eq!(response.map(|info| info.first_offset).ok(), Some(*offset), "{case}: {batch:?}"),
             }
         }
     }
@@ -452,8 +452,8 @@ fn retries_are_recognised_however_much_lies_between_and_after_their_batches() {
             node.log.truncate_to(node.log.log_end_offset() - 1, now(0)).unwrap();
         }
         assert_eq!(node.log.producer(7).unwrap().batches().len(), 1, "the start itself has not read that far");
-        for refused in [producer_batch(7, 0, 9, 1), producer_batch(7, 1, 3, 1)] {
-            assert!(matches!(node.append(&refused), Err(AppendError::OutOfOrderSequence(_))));
+        for rejected in [producer_batch(7, 0, 9, 1), producer_batch(7, 1, 3, 1)] {
+            assert!(matches!(node.append(&rejected), Err(AppendError::OutOfOrderSequence(_))));
         }
         assert_eq!(node.log.producer(7).unwrap().batches().len(), 1, "a gap or a new epoch starts no search");
         // Even with the smallest read budget, each retry makes progress.
@@ -668,7 +668,7 @@ fn compaction_keeps_the_committed_record_although_the_index_of_aborts_is_wrong()
     node.append(&batch(1, 40_000, 0)).unwrap();
     let last = node.put(-1, "other");
     let path = Path::new(DIR).join(file_name(3, ".txnindex"));
-    let whole = node.disk.read(&path).unwrap();
+    let intact = node.disk.read(&path).unwrap();
     // The entry is lost, names another producer, begins at the committed transaction, or begins after its own record.
     for bit in [None, Some((9, 2)), Some((17, 1)), Some((17, 0))] {
         let mut node = node.restart(Stop::Clean, |disk| match bit {
@@ -677,7 +677,7 @@ fn compaction_keeps_the_committed_record_although_the_index_of_aborts_is_wrong()
         });
         node.compact();
         assert_eq!(node.committed_offsets(), [committed, last - 1, last], "{bit:?}");
-        assert_eq!(node.disk.read(&path).unwrap(), whole, "{bit:?}");
+        assert_eq!(node.disk.read(&path).unwrap(), intact, "{bit:?}");
     }
 }
 

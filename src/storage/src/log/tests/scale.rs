@@ -93,7 +93,7 @@ fn deleted_files_free_their_space_while_a_view_and_an_upload_refer_to_them() {
             disk.remove_dir_all(&log.dir()).unwrap();
         }
         assert_eq!(disk.allocated(), disk.used());
-        assert!(matches!(read(), Err(ReadError::Storage(error)) if error.damage() == Damage::Log));
+        assert!(matches!(read(), Err(ReadError::Storage(error)) if error.impact() == Impact::Log));
         assert!(upload.log.read_exact_at(&mut [0], 0).is_err());
         view.examine(&read().unwrap_err());
         log.note_findings().unwrap();
@@ -296,7 +296,7 @@ fn a_roll_writes_one_line_of_the_manifest() {
     let [few, many] = [10, 100].map(|segments| {
         let disk = SimStorage::new();
         let mut log = open(&disk, OpenParams::default());
-        log.note_in_sync(InSync { partition_epoch: 1, end_offset: 0 });
+        log.note_isr_membership(IsrMembership { partition_epoch: 1, end_offset: 0 });
         add_segments(&mut log, segments);
         let before = disk.bytes_written();
         add_segments(&mut log, 1);

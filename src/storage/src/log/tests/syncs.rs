@@ -77,7 +77,7 @@ fn fail_each_sync<T>(
 }
 
 fn assert_is_final(log: &mut Log, error: &StorageError) {
-    assert_eq!(error.damage(), Damage::Directory, "{error}");
+    assert_eq!(error.impact(), Impact::Directory, "{error}");
     assert!(log.is_offline() && !log.may_reopen(), "{error}");
 }
 

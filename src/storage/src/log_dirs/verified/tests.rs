@@ -1,5 +1,5 @@
 use super::*;
-use crate::log::Damage;
+use crate::log::Impact;
 use crate::log_dirs::MetaProperties;
 use crate::log_dirs::names::parse_dir_name;
 use ottla_base::clock::Now;
@@ -62,7 +62,7 @@ fn assert_lost(disk: &SimStorage, storage: &VerifiedStorage, reason: &str) {
     ];
     let errors = results.map(|result| StorageError::new(SEGMENT, result.unwrap_err()));
     for error in errors.into_iter().chain([storage.check(path("/data")).unwrap_err()]) {
-        assert_eq!(error.damage(), Damage::Directory);
+        assert_eq!(error.impact(), Impact::Directory);
         assert!(error.to_string().contains(reason), "{error}");
     }
     assert_eq!(disk.ops(), ops);
@@ -133,7 +133,7 @@ fn a_rewritten_or_corrupt_meta_properties_does_not_lose_the_directory() {
 }
 
 #[test]
-fn a_healthy_directory_is_checked_without_a_write_and_survives_a_lack_of_descriptors() {
+fn a_healthy_directory_is_checked_without_a_write_and_survives_a_shortage_of_descriptors() {
     let (disk, storage) = start();
     let ops = disk.ops();
     storage.check(path("/data")).unwrap();
@@ -270,7 +270,7 @@ fn a_failed_rename_of_an_image_directory_can_be_retried_or_takes_the_log_directo
         let Err(error) = rename_to_stray(&storage) else { break };
         let is_offline = storage.check(path("/data")).is_err();
         if is_offline {
-            assert_eq!(StorageError::new("/data/t-0", error).damage(), Damage::Directory);
+            assert_eq!(StorageError::new("/data/t-0", error).impact(), Impact::Directory);
             assert!(storage.create_dir_all(path("/data/t-0")).is_err());
             disk.kill();
             open(&disk).unwrap();

@@ -57,7 +57,7 @@ pub struct Active {
     /// The last time that the partition's state matched the phase.
     expected_ms: u64,
     /// How many replicas were in sync before the move.
-    in_sync: usize,
+    isr_size: usize,
     /// Whether one of the original replicas is catching up.
     is_recovering: bool,
     /// Why the move is waiting, and since when.
@@ -77,7 +77,7 @@ struct Sample {
 impl Active {
     pub fn sent(task: Task, seen: &PartitionState, now_ms: u64) -> Active {
         let is_recovering = seen.isr.len() < seen.replicas.len();
-        Active { in_sync: seen.isr.len(), is_recovering, ..Active::new(task, Phase::Sent, now_ms) }
+        Active { isr_size: seen.isr.len(), is_recovering, ..Active::new(task, Phase::Sent, now_ms) }
     }
 
     pub fn electing(task: Task, now_ms: u64) -> Active {
@@ -89,7 +89,7 @@ impl Active {
         let reassignment = &view.reassignments[partition];
         let from: Vec<_> =
             reassignment.replicas.iter().copied().filter(|id| !reassignment.adding.contains(id)).collect();
-        let in_sync = from.iter().filter(|id| view.live.contains(*id)).count();
+        let isr_size = from.iter().filter(|id| view.live.contains(*id)).count();
         let task = Task {
             partition: partition.clone(),
             topic_id: seen.topic_id,
@@ -98,7 +98,7 @@ impl Active {
             leader: seen.leader,
             size_bytes: 0,
         };
-        Active { in_sync, is_adopted: true, ..Active::new(task, Phase::Running, now_ms) }
+        Active { isr_size, is_adopted: true, ..Active::new(task, Phase::Running, now_ms) }
     }
 
     fn new(task: Task, phase: Phase, now_ms: u64) -> Active {
@@ -108,7 +108,7 @@ impl Active {
             phase,
             sent_ms: now_ms,
             expected_ms: now_ms,
-            in_sync: 0,
+            isr_size: 0,
             is_recovering: false,
             wait: None,
             sample: None,
@@ -219,7 +219,7 @@ impl Active {
     fn can_cancel(&self, seen: &PartitionState, is_stopping: bool) -> bool {
         let staying = seen.isr.iter().filter(|id| self.task.from.contains(*id)).count();
         let costs_nothing = staying == seen.isr.len() || staying == self.task.from.len();
-        let is_as_before = staying >= self.in_sync.max(2);
+        let is_as_before = staying >= self.isr_size.max(2);
         seen.leader.is_some() && staying > 0 && (costs_nothing || (is_as_before && !is_stopping))
     }
 

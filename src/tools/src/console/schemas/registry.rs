@@ -10,7 +10,7 @@ use ottla_client::Properties;
 use ottla_net::time::{self, Instant};
 use ottla_schema::{Invalid, Referenced};
 use ottla_security::http::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
-use ottla_security::http::{self, Answer, Client, Method, Proxies, Request, Url};
+use ottla_security::http::{self, Client, CompleteResponse, Method, Proxies, Request, Url};
 use ottla_security::{JavaOptions, Keys};
 use serde_json::Value;
 
@@ -174,7 +174,7 @@ impl Registry {
                 }
                 let is_final;
                 (failure, is_final) = match self.send(base, path, query, body).await {
-                    Ok(Answer { status, body }) => match (status.as_u16(), serde_json::from_slice(&body)) {
+                    Ok(CompleteResponse { status, body }) => match (status.as_u16(), serde_json::from_slice(&body)) {
                         (200..300, Ok(response)) => return Ok(response),
                         (404, Ok(response)) => return Err(rejection(404, &response).into()),
                         (code, response) => {
@@ -208,7 +208,7 @@ impl Registry {
         path: &[&str],
         query: &[(&str, &str)],
         body: Option<&Value>,
-    ) -> Result<Answer, http::Failure> {
+    ) -> Result<CompleteResponse, http::Failure> {
         let mut url = base.clone();
         if let Ok(mut segments) = url.path_segments_mut() {
             segments.pop_if_empty().extend(path);
@@ -227,7 +227,7 @@ impl Registry {
     }
 
     /// Sends a request with whichever client trusts the registry's certificate.
-    async fn execute(&self, request: Request) -> Result<Answer, http::Failure> {
+    async fn execute(&self, request: Request) -> Result<CompleteResponse, http::Failure> {
         let (Some(public), Some(copy)) = (&self.public_client, request.try_clone()) else {
             return self.client.call(request, RESPONSE_BYTES_MAX, self.timeout).await;
         };

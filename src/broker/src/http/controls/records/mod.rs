@@ -16,7 +16,7 @@ use self::query::Query;
 use self::timeout::Progress;
 use super::{start, wait};
 use crate::http::ui::{Allowances, Committed};
-use crate::http::{Answer, Refusal, User};
+use crate::http::{HttpResult, Rejection, User};
 use crate::node::Node;
 use crate::time::{self, Instant};
 use bytes::Bytes;
@@ -61,7 +61,7 @@ pub async fn read(
     waits: &Semaphore,
     allowances: &Allowances,
     body: Value,
-) -> Answer<Bytes> {
+) -> HttpResult<Bytes> {
     let query = Query::parse(body)?;
     user.authorize(Operation::Read, Resource::Topic(&query.topic))?;
     if query.since.is_unknown() {
@@ -72,18 +72,18 @@ pub async fn read(
         Reader { node, waits, allowances, query, topic_id: None, next: BTreeMap::new(), progress: Progress::default() };
     let ended = tokio::select! {
         ended = time::timeout_at(deadline + GRACE_TIME, Box::pin(reader.wait(deadline))) => ended,
-        () = node.lifecycle.reaches(Phase::PendingControlledShutdown) => return Err(Refusal::stopping()),
+        () = node.lifecycle.reaches(Phase::PendingControlledShutdown) => return Err(Rejection::stopping()),
     };
     match ended {
         Ok(Ok(Some(body))) => return Ok(body),
         Ok(Ok(None)) => {}
-        Ok(Err(refusal)) => return Err(refusal),
+        Ok(Err(rejection)) => return Err(rejection),
         Err(_) => {
             _ = reader.progress.obstacle.get_or_insert_with(|| "the records could not be read in time".to_owned())
         }
     }
     let message = Box::pin(timeout::explain(node, user, reader.query, &reader.progress)).await;
-    Err(Refusal::new(StatusCode::GATEWAY_TIMEOUT, message))
+    Err(Rejection::new(StatusCode::GATEWAY_TIMEOUT, message))
 }
 
 impl Reader<'_> {
@@ -92,7 +92,7 @@ impl Reader<'_> {
     }
 
     /// Returns `None` after the deadline.
-    async fn wait(&mut self, deadline: Instant) -> Answer<Option<Bytes>> {
+    async fn wait(&mut self, deadline: Instant) -> HttpResult<Option<Bytes>> {
         // Only a call that has to wait takes a permit.
         let mut permit = None;
         loop {
@@ -141,7 +141,7 @@ impl Reader<'_> {
         self.progress = Progress::default();
     }
 
-    async fn read_more(&mut self, topic: &TopicImage) -> Answer<Round> {
+    async fn read_more(&mut self, topic: &TopicImage) -> HttpResult<Round> {
         let mut ranges = BTreeMap::new();
         let mut is_hidden = false;
         for (index, bounds) in logs::bounds(self.node, topic).await {
@@ -160,8 +160,8 @@ impl Reader<'_> {
             Committed::read(self.node, self.allowances, topic, &ranges, &self.query.selector).await
         };
         let read = match reading.await {
-            Err(refusal) if refusal.status == StatusCode::SERVICE_UNAVAILABLE => {
-                self.progress.obstacle = Some(refusal.text);
+            Err(rejection) if rejection.status == StatusCode::SERVICE_UNAVAILABLE => {
+                self.progress.obstacle = Some(rejection.text);
                 return Ok(Round::TooFew);
             }
             read => read?,

@@ -4,7 +4,7 @@ use crate::http::controls::start::Start;
 use crate::http::controls::wait;
 use crate::http::fields::{invalid, unknown};
 use crate::http::ui::{Key, RECORDS_MAX, Selector};
-use crate::http::{Answer, Fields, new_record, serializer};
+use crate::http::{Fields, HttpResult, new_record, serializer};
 use crate::node::Node;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -36,7 +36,7 @@ pub struct Query {
 }
 
 impl Query {
-    pub fn parse(body: Value) -> Answer<Query> {
+    pub fn parse(body: Value) -> HttpResult<Query> {
         let fields = Fields::parse(body, &FIELDS)?;
         let headers = new_record::headers(&fields)?;
         if headers.len() > HEADERS_MAX {
@@ -57,12 +57,12 @@ impl Query {
     }
 
     /// Makes the key also select what `/control/produce` would now write for it. Fails if the registry is unavailable.
-    pub async fn encode_key(&mut self, node: &Arc<Node>) -> Answer<()> {
+    pub async fn encode_key(&mut self, node: &Arc<Node>) -> HttpResult<()> {
         let Some((fields, plain)) = &self.plain_key else { return Ok(()) };
         let schema = serializer::find(node, &self.topic, "key", &Fields::parse(json!({}), &[])?).await?;
         let Some(schema) = schema.filter(|it| Some(it.id) != self.key_schema_id) else { return Ok(()) };
         let encoded = match new_record::serialize(node, &self.topic, "key", fields, &mut Vec::new()).await {
-            Err(refusal) if refusal.status.is_server_error() => return Err(refusal),
+            Err(rejection) if rejection.status.is_server_error() => return Err(rejection),
             // A key that the latest schema rejects may have been written without it.
             encoded => encoded.ok().flatten().filter(|bytes| bytes.len() <= EXPANDED_KEY_BYTES_MAX),
         };
@@ -71,7 +71,7 @@ impl Query {
         if let Some(payload) = key.encoded.as_ref().and_then(|it| it.strip_prefix(&prefix[..])).map(<[u8]>::to_vec) {
             // Another producer may write the same key as other bytes, for example with another version's id.
             let decode = move |parsed: &Parsed| {
-                let decoded = parsed.decode_to(&payload, Extent::Whole(EXPANDED_KEY_BYTES_MAX));
+                let decoded = parsed.decode_to(&payload, Extent::Complete(EXPANDED_KEY_BYTES_MAX));
                 Ok(decoded.ok().and_then(|it| canonical_json(&it.text)))
             };
             key.jsons.extend(schema.with(decode).await?);
@@ -82,7 +82,7 @@ impl Query {
     }
 }
 
-fn key(fields: &Fields) -> Answer<Option<(Fields, Key)>> {
+fn key(fields: &Fields) -> HttpResult<Option<(Fields, Key)>> {
     let Some(text) = fields.name("key")? else { return Ok(None) };
     let format = fields.name("key_format")?.unwrap_or("string");
     let not = |allowed| invalid("key", &text.into(), allowed);

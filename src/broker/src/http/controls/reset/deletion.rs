@@ -5,7 +5,7 @@
 
 use crate::http::controls::nodes::{Nodes, ResetStep, Step};
 use crate::http::controls::support::{ask_controller, retry};
-use crate::http::{Answer, Refusal};
+use crate::http::{HttpResult, Rejection};
 use crate::node::Node;
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, Uuid, is_internal_topic};
 use ottla_metadata::TopicImage;
@@ -23,7 +23,7 @@ const ROUNDS_MAX: usize = 10;
 /// leadership, and would keep the state of share partitions.
 const LEADER_EPOCH_STEP: i32 = 2;
 
-pub async fn delete_all(nodes: &mut Nodes) -> Answer<()> {
+pub async fn delete_all(nodes: &mut Nodes) -> HttpResult<()> {
     nodes.all(Step::Reset(ResetStep::NoteCoordinators)).await?;
     let deleted = delete_topics(&nodes.node).await?;
     nodes.catch_up().await?;
@@ -41,7 +41,7 @@ pub async fn delete_all(nodes: &mut Nodes) -> Answer<()> {
     Ok(())
 }
 
-async fn delete_topics(node: &Node) -> Answer<Vec<Arc<TopicImage>>> {
+async fn delete_topics(node: &Node) -> HttpResult<Vec<Arc<TopicImage>>> {
     let mut deleted = Vec::new();
     for _ in 0..ROUNDS_MAX {
         let is_deleted = |topic: &&Arc<TopicImage>| node.remote.is_none() || &*topic.name != REMOTE_LOG_METADATA_TOPIC;
@@ -59,7 +59,7 @@ async fn delete_topics(node: &Node) -> Answer<Vec<Arc<TopicImage>>> {
         deleted.retain(|earlier: &Arc<TopicImage>| all.iter().all(|topic| topic.name != earlier.name));
         deleted.extend(all);
     }
-    Err(Refusal::unavailable(format!("{WHAT}: a client keeps creating new ones")))
+    Err(Rejection::unavailable(format!("{WHAT}: a client keeps creating new ones")))
 }
 
 fn note_of(topic: &TopicImage, id: Option<Uuid>) -> Note {
@@ -73,7 +73,7 @@ fn note_of(topic: &TopicImage, id: Option<Uuid>) -> Note {
 }
 
 /// Saves the transactional ids and schemas that this node coordinates. A corrupt log must not prevent a reset.
-pub async fn note_coordinators_locally(node: &Arc<Node>) -> Answer<()> {
+pub async fn note_coordinators_locally(node: &Arc<Node>) -> HttpResult<()> {
     let mut notes = retry(|| node.transactions.notes()).await.unwrap_or_else(|error| {
         tracing::warn!(
             "Cannot read the transactional ids for this reset: {}. The reset continues, but running transactional \
@@ -95,7 +95,7 @@ pub async fn note_coordinators_locally(node: &Arc<Node>) -> Answer<()> {
 }
 
 /// Writes the notes that differ from the stored ones.
-async fn store(node: &Node, notes: Vec<Note>) -> Answer<()> {
+async fn store(node: &Node, notes: Vec<Note>) -> HttpResult<()> {
     let image = node.metadata.image_full();
     let size = |note: &Note| note.name.len() + note.text.as_ref().map_or(0, String::len);
     let is_new = |note: &Note| image.note(note.kind, &note.name) != note.text;

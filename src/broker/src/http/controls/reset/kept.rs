@@ -4,7 +4,7 @@
 use crate::http::controls::nodes::{Nodes, ResetStep, Step};
 use crate::http::controls::snapshots::{self, Snapshot};
 use crate::http::controls::support::{TIMEOUT, wait_until};
-use crate::http::{Answer, Refusal};
+use crate::http::{HttpResult, Rejection};
 use crate::node::Node;
 use crate::server::admin_client::offsets::{self, OffsetSpec};
 use crate::time::Instant;
@@ -42,7 +42,7 @@ impl KeptTopics {
         KeptTopics { topics, ends: ends.collect() }
     }
 
-    pub async fn create(self, nodes: &mut Nodes) -> Answer<()> {
+    pub async fn create(self, nodes: &mut Nodes) -> HttpResult<()> {
         if self.topics.is_empty() {
             return Ok(());
         }
@@ -66,7 +66,7 @@ pub fn with_same_leaders(topic: &TopicImage, image: &MetadataImage) -> Creatable
 }
 
 /// Sets the log start offsets of the empty partitions that this node leads.
-pub async fn start_locally(node: &Node, offsets: Vec<(String, i32, i64)>) -> Answer<()> {
+pub async fn start_locally(node: &Node, offsets: Vec<(String, i32, i64)>) -> HttpResult<()> {
     let mut led = Vec::new();
     for (topic, index, offset) in offsets {
         led.extend(node.find_replica(&topic, index).ok().filter(|it| it.is_leader()).map(|it| (it, offset)));
@@ -74,20 +74,20 @@ pub async fn start_locally(node: &Node, offsets: Vec<(String, i32, i64)>) -> Ans
     let starting = move || {
         for (replica, offset) in &led {
             replica.with_partition(|it, now| it.begin_restore(*offset, now)).map_err(|error| {
-                Refusal::unavailable(format!(
+                Rejection::unavailable(format!(
                     "{}-{} cannot continue at {offset}: {error}",
                     replica.topic, replica.index
                 ))
             })?;
         }
-        Answer::Ok(led)
+        HttpResult::Ok(led)
     };
-    let led = tokio::task::spawn_blocking(starting).await.map_err(|_| Refusal::stopping())??;
+    let led = tokio::task::spawn_blocking(starting).await.map_err(|_| Rejection::stopping())??;
     let deadline = Instant::now() + TIMEOUT;
     // Wait until the followers have the same log start offset. Otherwise the next leader would start at 0.
     for (replica, offset) in led {
         if !wait_until(deadline, || replica.with_partition(|it, _| it.low_watermark()) >= offset).await {
-            return Err(Refusal::unavailable(format!(
+            return Err(Rejection::unavailable(format!(
                 "followers are not replicating {}-{}",
                 replica.topic, replica.index
             )));

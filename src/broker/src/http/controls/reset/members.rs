@@ -14,7 +14,7 @@ use super::kept::with_same_leaders;
 use crate::http::controls::nodes::{Nodes, ResetStep, Step};
 use crate::http::controls::snapshots;
 use crate::http::controls::support::retry;
-use crate::http::{Answer, Refusal};
+use crate::http::{HttpResult, Rejection};
 use crate::node::Node;
 use crate::node::consumers::Fetched;
 use crate::node::controls::Controls;
@@ -71,7 +71,7 @@ pub struct RunningGroups {
 impl RunningGroups {
     /// Finds the running groups, and pauses fetches if there are any. Precondition: `Step::Hold` is blocking client
     /// requests.
-    pub async fn pause(nodes: &mut Nodes) -> Answer<RunningGroups> {
+    pub async fn pause(nodes: &mut Nodes) -> HttpResult<RunningGroups> {
         let node = Arc::clone(&nodes.node);
         let image = node.metadata.image_full();
         let Some(offsets_topic) = image.topic(CONSUMER_OFFSETS_TOPIC) else { return Ok(RunningGroups::default()) };
@@ -106,7 +106,7 @@ impl RunningGroups {
         Ok(RunningGroups { groups, offsets_topic, before: image })
     }
 
-    pub async fn create_coordinators(&self, nodes: &mut Nodes) -> Answer<()> {
+    pub async fn create_coordinators(&self, nodes: &mut Nodes) -> HttpResult<()> {
         match &self.offsets_topic {
             Some(topic) => snapshots::create_topics(nodes, std::slice::from_ref(topic)).await,
             None => Ok(()),
@@ -115,7 +115,7 @@ impl RunningGroups {
 
     /// Commits the start of each empty partition in which a group has no offset. A missing topic will start at 0.
     /// The groups that have to look up offsets then wait for all their members.
-    pub async fn commit_starts(&mut self, nodes: &mut Nodes) -> Answer<()> {
+    pub async fn commit_starts(&mut self, nodes: &mut Nodes) -> HttpResult<()> {
         if self.groups.is_empty() {
             return Ok(());
         }
@@ -154,7 +154,7 @@ impl RunningGroups {
 
     /// Waits until the members have their new positions, and then resumes fetches. Precondition: `Step::Release` has
     /// unblocked client requests.
-    pub async fn wait(mut self, nodes: &mut Nodes) -> Answer<()> {
+    pub async fn wait(mut self, nodes: &mut Nodes) -> HttpResult<()> {
         if self.groups.is_empty() {
             return Ok(());
         }
@@ -162,7 +162,7 @@ impl RunningGroups {
         waited.and(nodes.all(Step::Reset(ResetStep::Resume)).await).map(drop)
     }
 
-    async fn wait_while_paused(&mut self, nodes: &mut Nodes) -> Answer<()> {
+    async fn wait_while_paused(&mut self, nodes: &mut Nodes) -> HttpResult<()> {
         self.wait_until_notified(nodes).await?;
         let has_rejoined = |running: &RunningGroup, now: &GroupState| now.members.len() >= running.member_ids.len();
         self.wait_for(nodes, REACTION_TIME_MAX, has_rejoined).await;
@@ -178,11 +178,11 @@ impl RunningGroups {
     }
 
     /// Waits until every member has learned that its group is gone. Members that time out are ignored from then on.
-    async fn wait_until_notified(&mut self, nodes: &mut Nodes) -> Answer<()> {
+    async fn wait_until_notified(&mut self, nodes: &mut Nodes) -> HttpResult<()> {
         let deadline = Instant::now() + HEARTBEAT_TIME_MAX;
         loop {
-            let answered = gather::<((String, String), bool)>(nodes, ResetStep::Answered).await?;
-            let notified = BTreeSet::from_iter(answered.into_iter().map(|(member, _)| member));
+            let responded_to = gather::<((String, String), bool)>(nodes, ResetStep::Answered).await?;
+            let notified = BTreeSet::from_iter(responded_to.into_iter().map(|(member, _)| member));
             let present = self.present(nodes).await;
             let is_late = Instant::now() >= deadline;
             let mut is_done = true;
@@ -230,7 +230,7 @@ impl RunningGroups {
 
     /// Waits until each member has fetched from its partitions. Fetch requests carry no member id, so connections are
     /// counted by client id. For a share group, it waits for the start offsets instead.
-    async fn wait_until_positioned(&self, nodes: &mut Nodes, present: &[GroupState]) -> Answer<()> {
+    async fn wait_until_positioned(&self, nodes: &mut Nodes, present: &[GroupState]) -> HttpResult<()> {
         let mut readers = BTreeMap::<(String, String, i32), usize>::new();
         let mut shared = Vec::new();
         for (running, now) in self.groups.iter().zip(present).filter(|(_, now)| now.is_stable) {
@@ -304,11 +304,13 @@ pub fn expect_locally(node: &Arc<Node>, state: &Controls, counts: BTreeMap<Strin
 }
 
 /// Runs a step that returns a list, and joins the lists of all nodes.
-async fn gather<T: DeserializeOwned>(nodes: &mut Nodes, step: ResetStep) -> Answer<Vec<T>> {
+async fn gather<T: DeserializeOwned>(nodes: &mut Nodes, step: ResetStep) -> HttpResult<Vec<T>> {
     let mut all = Vec::new();
     for (id, list) in nodes.all(Step::Reset(step)).await? {
         let list = serde_json::from_value::<Vec<T>>(list);
-        all.extend(list.map_err(|why| Refusal::unavailable(format!("node {id} returned an invalid response: {why}")))?);
+        all.extend(
+            list.map_err(|why| Rejection::unavailable(format!("node {id} returned an invalid response: {why}")))?,
+        );
     }
     Ok(all)
 }

@@ -2,7 +2,7 @@
 //! missing topic is recreated.
 
 use super::assignments::members;
-use crate::http::Answer;
+use crate::http::HttpResult;
 use crate::http::controls::support::{rejected, retry};
 use crate::node::Node;
 use crate::node::controls::Controls;
@@ -26,7 +26,7 @@ pub async fn set_locally(
     state: &Controls,
     group: String,
     offsets: &[(String, i32, i64)],
-) -> Answer<()> {
+) -> HttpResult<()> {
     commit(node, &group, offsets).await?;
     let mut missing = BTreeSet::from_iter(offsets.iter().map(|(topic, ..)| topic.clone()));
     missing.retain(|topic| node.metadata.image().topic(topic).is_none());
@@ -37,7 +37,7 @@ pub async fn set_locally(
 }
 
 /// Commits directly at the coordinator, because the OffsetCommit handler rejects a topic that does not exist yet.
-async fn commit(node: &Node, group: &str, offsets: &[(String, i32, i64)]) -> Answer<()> {
+async fn commit(node: &Node, group: &str, offsets: &[(String, i32, i64)]) -> HttpResult<()> {
     let partition = |(_, partition, offset): &(String, i32, i64)| OffsetCommitPartition {
         partition: *partition,
         offset: *offset,

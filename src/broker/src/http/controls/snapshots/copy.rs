@@ -4,7 +4,7 @@ use super::groups::GroupCopy;
 use crate::errors;
 use crate::http::controls::nodes::Generation;
 use crate::http::controls::support::{TIMEOUT, wait_until};
-use crate::http::{Answer, Refusal};
+use crate::http::{HttpResult, Rejection};
 use crate::node::Node;
 use crate::replica::Replica;
 use crate::time::Instant;
@@ -42,7 +42,7 @@ impl NodeCopy {
     }
 
     /// Copies the logs that this node leads and the groups that it coordinates, once their writes have settled.
-    pub async fn read(node: &Arc<Node>, generation: Generation, bytes_max: u64) -> Answer<NodeCopy> {
+    pub async fn read(node: &Arc<Node>, generation: Generation, bytes_max: u64) -> HttpResult<NodeCopy> {
         let image = node.metadata.image_full();
         let mut led = node.replicas.all();
         led.retain(|replica| replica.is_leader() && !is_internal_topic(&replica.topic));
@@ -58,7 +58,7 @@ impl NodeCopy {
                 let is_open = view.log.last_stable_offset < view.log.high_watermark;
                 let why = if is_open { "a transaction is open" } else { "records are not replicated" };
                 let why = format!("cannot take a snapshot while {why}, as in {}-{}", replica.topic, replica.index);
-                return Err(Refusal::conflict(why));
+                return Err(Rejection::conflict(why));
             }
             views.push((replica, view));
         }
@@ -67,28 +67,31 @@ impl NodeCopy {
         if bytes > bytes_max {
             let why =
                 format!("the snapshot would take {bytes} bytes of memory, and {bytes_max} are left for snapshots");
-            return Err(Refusal::conflict(why));
+            return Err(Rejection::conflict(why));
         }
         let reading = move || {
             views
                 .iter()
                 .map(|(replica, view)| replica.read_log(&view.log, |log| LogCopy::read(replica, log)))
-                .collect::<Answer<_>>()
+                .collect::<HttpResult<_>>()
         };
-        let logs = tokio::task::spawn_blocking(reading).await.map_err(|_| Refusal::stopping())??;
+        let logs = tokio::task::spawn_blocking(reading).await.map_err(|_| Rejection::stopping())??;
         Ok(NodeCopy { generation, image, logs, groups, bytes })
     }
 
     /// Writes the copy back. The topics must exist and be empty.
-    pub async fn restore(self: Arc<Self>, node: &Arc<Node>) -> Answer<()> {
+    pub async fn restore(self: Arc<Self>, node: &Arc<Node>) -> HttpResult<()> {
         let copy = Arc::clone(&self);
         let writer = Arc::clone(node);
-        let writing = move || copy.logs.iter().map(|log| log.write(&writer)).collect::<Answer<Vec<_>>>();
-        let replicas = tokio::task::spawn_blocking(writing).await.map_err(|_| Refusal::stopping())??;
+        let writing = move || copy.logs.iter().map(|log| log.write(&writer)).collect::<HttpResult<Vec<_>>>();
+        let replicas = tokio::task::spawn_blocking(writing).await.map_err(|_| Rejection::stopping())??;
         let deadline = Instant::now() + 3 * TIMEOUT;
         for (log, replica) in self.logs.iter().zip(&replicas) {
             if !wait_until(deadline, || replica.view().log.high_watermark >= log.offsets.end).await {
-                return Err(Refusal::unavailable(format!("followers are not replicating {}-{}", log.topic, log.index)));
+                return Err(Rejection::unavailable(format!(
+                    "followers are not replicating {}-{}",
+                    log.topic, log.index
+                )));
             }
             let started = replica.with_partition(|it, _| it.log_mut().increment_log_start_offset(log.offsets.start));
             started.map_err(|error| log.failed(&error))?;
@@ -96,7 +99,10 @@ impl NodeCopy {
         // Followers must move their log start too, or the next leader would serve deleted records.
         for (log, replica) in self.logs.iter().zip(&replicas).filter(|(log, _)| log.offsets.start > 0) {
             if !wait_until(deadline, || replica.with_partition(|it, _| it.low_watermark()) >= log.offsets.start).await {
-                return Err(Refusal::unavailable(format!("followers are not replicating {}-{}", log.topic, log.index)));
+                return Err(Rejection::unavailable(format!(
+                    "followers are not replicating {}-{}",
+                    log.topic, log.index
+                )));
             }
         }
         for group in &self.groups {
@@ -107,7 +113,7 @@ impl NodeCopy {
 }
 
 impl LogCopy {
-    fn read(replica: &Replica, log: &LogSnapshot) -> Answer<LogCopy> {
+    fn read(replica: &Replica, log: &LogSnapshot) -> HttpResult<LogCopy> {
         let offsets = log.log_start_offset..log.log_end_offset;
         let mut copy = LogCopy { topic: Arc::clone(&replica.topic), index: replica.index, offsets, chunks: Vec::new() };
         let mut next = log.log_start_offset;
@@ -124,12 +130,12 @@ impl LogCopy {
         Ok(copy)
     }
 
-    fn failed(&self, why: &dyn std::fmt::Display) -> Refusal {
-        Refusal::unavailable(format!("{}-{} cannot be copied: {why}", self.topic, self.index))
+    fn failed(&self, why: &dyn std::fmt::Display) -> Rejection {
+        Rejection::unavailable(format!("{}-{} cannot be copied: {why}", self.topic, self.index))
     }
 
     /// Appends the copy to the empty partition. This blocks on the disk.
-    fn write(&self, node: &Node) -> Answer<Arc<Replica>> {
+    fn write(&self, node: &Node) -> HttpResult<Arc<Replica>> {
         let replica = node.find_replica(&self.topic, self.index).map_err(|error| self.failed(&error.name()))?;
         let first = self.chunks.first().and_then(|chunk| stored_batches(chunk).next()?.ok());
         let offset = first.map_or(self.offsets.start, |(header, _)| header.base_offset.min(self.offsets.start));

@@ -1,7 +1,7 @@
 //! A group's part of a snapshot: its offsets, or its share state. Members are not kept, and join again.
 
 use crate::coordinator::persister;
-use crate::http::Answer;
+use crate::http::HttpResult;
 use crate::http::controls::support::{rejected, retry};
 use crate::node::Node;
 use crate::server::admin_client::offsets::{self, Group, Partition, Position};
@@ -33,7 +33,7 @@ pub struct GroupCopy {
 
 impl GroupCopy {
     /// Copies the groups that this node coordinates and that have offsets.
-    pub async fn read_all(node: &Arc<Node>) -> Answer<Vec<GroupCopy>> {
+    pub async fn read_all(node: &Arc<Node>) -> HttpResult<Vec<GroupCopy>> {
         let read = || async {
             let (groups, is_complete) = offsets::groups(node, vec![node.id]).await;
             is_complete?;
@@ -62,7 +62,7 @@ impl GroupCopy {
     }
 
     /// Sets the offsets with the requests that Kafka's tools use for a group without members.
-    pub async fn restore(&self, node: &Arc<Node>) -> Answer<()> {
+    pub async fn restore(&self, node: &Arc<Node>) -> HttpResult<()> {
         let what = format!("the offsets of the group {:?} cannot be restored", self.name);
         let failed = |error| rejected(&what, &ApiError::bare(error));
         for chunk in self.committed.chunks(OFFSETS_PER_REQUEST) {

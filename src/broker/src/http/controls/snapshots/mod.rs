@@ -14,7 +14,7 @@ mod store;
 use self::copy::NodeCopy;
 use super::nodes::{Generation, Nodes, SnapshotStep, Step};
 use super::support::{ask_controller, rejected, wait_until};
-use crate::http::{Answer, Fields, Refusal};
+use crate::http::{Fields, HttpResult, Rejection};
 use crate::node::Node;
 use crate::time::Instant;
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
@@ -35,7 +35,7 @@ const RESTORE: &str = "restoring a snapshot";
 /// The controller writes at most 10,000 records per request: one for each topic, partition and setting.
 const RECORDS_PER_REQUEST: usize = 5000;
 
-pub async fn run_locally(node: &Arc<Node>, local: &Mutex<LocalSnapshots>, step: SnapshotStep) -> Answer {
+pub async fn run_locally(node: &Arc<Node>, local: &Mutex<LocalSnapshots>, step: SnapshotStep) -> HttpResult {
     store::load(node, local).await?;
     let named = |name: &str| local.lock().named.get(name).cloned();
     match step {
@@ -47,7 +47,9 @@ pub async fn run_locally(node: &Arc<Node>, local: &Mutex<LocalSnapshots>, step: 
             let other_sizes: Vec<u64> =
                 local.lock().named.iter().filter(|(other, _)| **other != name).map(|(_, it)| it.bytes).collect();
             if other_sizes.len() >= SNAPSHOTS_MAX {
-                return Err(Refusal::conflict(format!("there are {SNAPSHOTS_MAX} snapshots, and no more are allowed")));
+                return Err(Rejection::conflict(format!(
+                    "there are {SNAPSHOTS_MAX} snapshots, and no more are allowed"
+                )));
             }
             let bytes_left = BYTES_MAX.saturating_sub(other_sizes.iter().sum());
             let copy = Arc::new(NodeCopy::read(node, generation, bytes_left).await?);
@@ -89,11 +91,11 @@ pub fn topics(image: &MetadataImage) -> impl Iterator<Item = &Arc<TopicImage>> {
     image.topics().filter(|topic| !is_internal_topic(&topic.name) && &*topic.name != REMOTE_LOG_METADATA_TOPIC)
 }
 
-fn missing(name: &str) -> Refusal {
-    Refusal::missing(format!("there is no snapshot {name:?}; GET /control/snapshots lists them"))
+fn missing(name: &str) -> Rejection {
+    Rejection::missing(format!("there is no snapshot {name:?}; GET /control/snapshots lists them"))
 }
 
-pub async fn create(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Value) -> Answer {
+pub async fn create(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Value) -> HttpResult {
     const WHAT: &str = "a snapshot";
     let name = Fields::parse(body, &["name"])?.required_name("name")?.to_owned();
     store::check_name(&name)?;
@@ -111,7 +113,7 @@ pub async fn create(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Valu
         let copied: u64 = counts.iter().filter_map(|(_, count)| count.as_u64()).sum();
         let image = local.lock().staged.as_ref().map(|copy| Arc::clone(&copy.image));
         if image.is_none_or(|image| topics(&image).map(|it| it.partition_count() as u64).sum::<u64>() != copied) {
-            return Err(Refusal::unavailable("a partition has no leader, or its leader has just changed: try again"));
+            return Err(Rejection::unavailable("a partition has no leader, or its leader has just changed: try again"));
         }
         Ok(())
     };
@@ -132,7 +134,7 @@ type Parts = BTreeMap<i32, Result<Part, String>>;
 
 /// Describes the snapshots by name, with the groups and bytes of all nodes summed. If a snapshot cannot be restored,
 /// its field `error` gives the reason.
-async fn describe_all(nodes: &mut Nodes) -> Answer<BTreeMap<String, Value>> {
+async fn describe_all(nodes: &mut Nodes) -> HttpResult<BTreeMap<String, Value>> {
     let mut all = BTreeMap::<String, Parts>::new();
     for (id, parts) in nodes.all(Step::Snapshot(SnapshotStep::List)).await? {
         let parts: BTreeMap<String, Result<Part, String>> = serde_json::from_value(parts).unwrap_or_default();
@@ -187,13 +189,13 @@ fn check_parts(nodes: &Nodes, parts: &Parts) -> Result<(), PartsError> {
     Ok(())
 }
 
-pub async fn list(nodes: &mut Nodes) -> Answer {
+pub async fn list(nodes: &mut Nodes) -> HttpResult {
     Ok(json!({ "snapshots": Vec::from_iter(describe_all(nodes).await?.into_values()) }))
 }
 
-pub async fn remove(nodes: &mut Nodes, name: &str) -> Answer {
-    let answers = nodes.all(Step::Snapshot(SnapshotStep::Remove { name: name.to_owned() })).await?;
-    if answers.iter().any(|(_, was_there)| *was_there == true) { Ok(json!({})) } else { Err(missing(name)) }
+pub async fn remove(nodes: &mut Nodes, name: &str) -> HttpResult {
+    let responses = nodes.all(Step::Snapshot(SnapshotStep::Remove { name: name.to_owned() })).await?;
+    if responses.iter().any(|(_, was_there)| *was_there == true) { Ok(json!({})) } else { Err(missing(name)) }
 }
 
 /// A snapshot of which every node has its part.
@@ -205,9 +207,9 @@ pub struct Snapshot {
 }
 
 /// Checks that the snapshot can be restored. A reset calls this before it deletes anything.
-pub async fn find(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, name: &str) -> Answer<Snapshot> {
+pub async fn find(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, name: &str) -> HttpResult<Snapshot> {
     if let Some(why) = describe_all(nodes).await?.get(name).and_then(|it| it["error"].as_str()) {
-        return Err(Refusal::conflict(why));
+        return Err(Rejection::conflict(why));
     }
     let parts = nodes.all(Step::Snapshot(SnapshotStep::Partitions { name: name.to_owned() })).await?;
     let own = local.lock().named.get(name).map(|copy| Arc::clone(&copy.image));
@@ -215,12 +217,12 @@ pub async fn find(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, name: &str) 
         return Err(missing(name));
     }
     nodes.check_reached(RESTORE)?;
-    let lost = |id: i32| Refusal::missing(format!("node {id} has no part of the snapshot {name:?}"));
+    let lost = |id: i32| Rejection::missing(format!("node {id} has no part of the snapshot {name:?}"));
     let image = own.ok_or_else(|| lost(nodes.node.id))?;
     let mut holders = BTreeMap::new();
     for (id, part) in parts {
         if nodes.node.metadata.image().broker(id).is_none_or(|broker| !broker.is_active()) {
-            return Err(Refusal::unavailable(format!("{RESTORE} needs every node, and node {id} is fenced")));
+            return Err(Rejection::unavailable(format!("{RESTORE} needs every node, and node {id} is fenced")));
         }
         let partitions: Vec<(String, i32)> = serde_json::from_value(part).map_err(|_| lost(id))?;
         holders.extend(partitions.into_iter().map(|partition| (partition, id)));
@@ -247,7 +249,7 @@ pub fn creatable(topic: &TopicImage, image: &MetadataImage, holders: &BTreeMap<(
 }
 
 /// Recreates and fills the snapshot's topics. The cluster must have no topics.
-pub async fn restore(nodes: &mut Nodes, snapshot: &Snapshot) -> Answer<()> {
+pub async fn restore(nodes: &mut Nodes, snapshot: &Snapshot) -> HttpResult<()> {
     create_topics(nodes, &snapshot.topics).await?;
     nodes.all(Step::Snapshot(SnapshotStep::Fill { name: snapshot.name.clone() })).await?;
     nodes.all(Step::ForgetProducers).await?;
@@ -256,7 +258,7 @@ pub async fn restore(nodes: &mut Nodes, snapshot: &Snapshot) -> Answer<()> {
 }
 
 /// Creates the topics, and waits until every node has them.
-pub async fn create_topics(nodes: &mut Nodes, topics: &[CreatableTopic]) -> Answer<()> {
+pub async fn create_topics(nodes: &mut Nodes, topics: &[CreatableTopic]) -> HttpResult<()> {
     let rules = nodes.node.config.topic_defaults.rules();
     let mut left = topics.iter().peekable();
     while left.peek().is_some() {

@@ -9,7 +9,7 @@ use super::groups::GroupCopy;
 use crate::http::controls::nodes::Generation;
 use crate::http::controls::state_file::{self, corrupt};
 use crate::http::fields::invalid;
-use crate::http::{Answer, Refusal};
+use crate::http::{HttpResult, Rejection};
 use crate::node::Node;
 use crate::server::admin_client::offsets::Position;
 use hyper::StatusCode;
@@ -40,7 +40,7 @@ pub struct LocalSnapshots {
     loaded: Arc<OnceCell<()>>,
 }
 
-pub fn check_name(name: &str) -> Answer<()> {
+pub fn check_name(name: &str) -> HttpResult<()> {
     let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
     // Clients would resolve `.` and `..` in the path of a DELETE.
     if !is_plain || name.len() > NAME_LENGTH_MAX || name.trim_matches('.').is_empty() {
@@ -50,7 +50,7 @@ pub fn check_name(name: &str) -> Answer<()> {
     Ok(())
 }
 
-fn path_of(node: &Node, name: &str) -> Answer<PathBuf> {
+fn path_of(node: &Node, name: &str) -> HttpResult<PathBuf> {
     check_name(name)?;
     let marked = name.chars().flat_map(|it| it.is_ascii_uppercase().then_some(CAPITAL_MARK).into_iter().chain([it]));
     Ok(state_file::path(node, &format!("{PREFIX}{}{SUFFIX}", String::from_iter(marked))))
@@ -61,18 +61,18 @@ async fn on_disk<T: Send + 'static>(
     node: &Arc<Node>,
     what: &str,
     work: impl FnOnce(&Node) -> io::Result<T> + Send + 'static,
-) -> Answer<T> {
+) -> HttpResult<T> {
     let own = Arc::clone(node);
-    let done = tokio::task::spawn_blocking(move || work(&own)).await.map_err(|_| Refusal::stopping())?;
+    let done = tokio::task::spawn_blocking(move || work(&own)).await.map_err(|_| Rejection::stopping())?;
     done.map_err(|error| {
         let is_full = matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
         let status = if is_full { StatusCode::INSUFFICIENT_STORAGE } else { StatusCode::SERVICE_UNAVAILABLE };
-        Refusal::new(status, format!("{what} in {}: {error}", node.replicas.directories().metadata_dir().display()))
+        Rejection::new(status, format!("{what} in {}: {error}", node.replicas.directories().metadata_dir().display()))
     })
 }
 
 /// Loads the existing snapshot files on the first call.
-pub async fn load(node: &Arc<Node>, local: &Mutex<LocalSnapshots>) -> Answer<()> {
+pub async fn load(node: &Arc<Node>, local: &Mutex<LocalSnapshots>) -> HttpResult<()> {
     let loading = || async {
         let parts = on_disk(node, "the snapshots cannot be read", read_all).await?;
         let mut local = local.lock();
@@ -82,20 +82,20 @@ pub async fn load(node: &Arc<Node>, local: &Mutex<LocalSnapshots>) -> Answer<()>
                 Err(why) => _ = local.unreadable.insert(name, why),
             }
         }
-        Answer::Ok(())
+        HttpResult::Ok(())
     };
     let loaded = Arc::clone(&local.lock().loaded);
     loaded.get_or_try_init(loading).await.copied()
 }
 
 /// Writes the staged copy to a temporary file.
-pub async fn write_staged(node: &Arc<Node>, local: &Mutex<LocalSnapshots>) -> Answer<()> {
+pub async fn write_staged(node: &Arc<Node>, local: &Mutex<LocalSnapshots>) -> HttpResult<()> {
     let copy = local.lock().staged.clone().ok_or_else(interrupted)?;
     on_disk(node, "the snapshot cannot be written", move |node| write(node, &copy)).await
 }
 
 /// Names the staged copy, or drops it if there is no name.
-pub async fn keep(node: &Arc<Node>, local: &Mutex<LocalSnapshots>, name: Option<String>) -> Answer<()> {
+pub async fn keep(node: &Arc<Node>, local: &Mutex<LocalSnapshots>, name: Option<String>) -> HttpResult<()> {
     let copy = local.lock().staged.take();
     let staged = state_file::path(node, STAGED_NAME);
     let Some(name) = name else {
@@ -111,12 +111,12 @@ pub async fn keep(node: &Arc<Node>, local: &Mutex<LocalSnapshots>, name: Option<
     Ok(())
 }
 
-fn interrupted() -> Refusal {
-    Refusal::unavailable("a restart or another control has interrupted the snapshot: try again")
+fn interrupted() -> Rejection {
+    Rejection::unavailable("a restart or another control has interrupted the snapshot: try again")
 }
 
 /// Returns whether this node had a part of the snapshot.
-pub async fn remove(node: &Arc<Node>, local: &Mutex<LocalSnapshots>, name: &str) -> Answer<bool> {
+pub async fn remove(node: &Arc<Node>, local: &Mutex<LocalSnapshots>, name: &str) -> HttpResult<bool> {
     let Ok(path) = path_of(node, name) else { return Ok(false) };
     on_disk(node, "the snapshot cannot be removed", move |node| remove_file(node, &path)).await?;
     let mut local = local.lock();

@@ -1,7 +1,7 @@
 //! The data that the UI's forms load before a change: the permitted actions, and a topic's settings.
 
 use super::writer::Writer;
-use crate::http::{Answer, Fields};
+use crate::http::{Fields, HttpResult};
 use crate::node::configs;
 use ottla_base::config::{Scope, documentation};
 use ottla_base::ids::is_internal_topic;
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 /// Returns the changes that the user may make to a topic, group or subject. This only selects the buttons to show. The
 /// request handlers enforce the permissions.
-pub fn permissions(Writer { node, user }: &Writer<'_>, body: Value) -> Answer {
+pub fn permissions(Writer { node, user }: &Writer<'_>, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &["topic", "group", "subject"])?;
     let mut all = Vec::new();
     if let Some(name) = fields.name("topic")? {
@@ -42,7 +42,7 @@ pub fn permissions(Writer { node, user }: &Writer<'_>, body: Value) -> Answer {
 }
 
 /// Returns every topic setting with its default and Kafka's documentation, and the overrides of `topic`.
-pub fn settings(Writer { node, user }: &Writer<'_>, body: Value) -> Answer {
+pub fn settings(Writer { node, user }: &Writer<'_>, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &["topic"])?;
     let topic = fields.name("topic")?;
     if let Some(name) = topic {

@@ -5,7 +5,7 @@
 use super::writer::{Writer, checked, missing_result, topic_id};
 use crate::http::fields::unknown;
 use crate::http::ui::groups::find;
-use crate::http::{Answer, Fields, Refusal};
+use crate::http::{Fields, HttpResult, Rejection};
 use crate::server::admin_client::offsets::{self, Group, OffsetSpec, Partition};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, uuid_to_text};
@@ -35,7 +35,7 @@ enum Target {
     Shift(i64),
 }
 
-fn parse_target(fields: &Fields) -> Answer<Target> {
+fn parse_target(fields: &Fields) -> HttpResult<Target> {
     Ok(match fields.required_name("to")? {
         "earliest" => Target::Earliest,
         "latest" => Target::Latest,
@@ -48,19 +48,19 @@ fn parse_target(fields: &Fields) -> Answer<Target> {
 
 /// Computes new offsets as `kafka-consumer-groups --reset-offsets` does: they stay within the log, and a time after the
 /// last record is the end. Without `topic` it takes the topics for which the group has offsets.
-pub async fn preview(writer: &Writer<'_>, body: Value) -> Answer {
+pub async fn preview(writer: &Writer<'_>, body: Value) -> HttpResult {
     let Writer { node, user } = writer;
     let fields = Fields::parse(body, &["group", "topic", "partition", "to", "at"])?;
     let target = parse_target(&fields)?;
     let group = find(node, user, &fields).await?;
     let positions = offsets::of_groups(node, std::slice::from_ref(&group)).await.remove(&group.name);
-    let positions = positions.ok_or_else(|| Refusal::unavailable("the group's coordinator does not respond"))?;
+    let positions = positions.ok_or_else(|| Rejection::unavailable("the group's coordinator does not respond"))?;
     let committed = BTreeMap::from_iter(positions.into_iter().map(|it| (it.partition, it.offset)));
     let image = node.metadata.image_full();
     let topics = match fields.name("topic")? {
         Some(name) => {
             user.authorize(Operation::Describe, Resource::Topic(name))?;
-            vec![image.topic(name).ok_or_else(|| Refusal::missing(format!("there is no topic {name:?}")))?]
+            vec![image.topic(name).ok_or_else(|| Rejection::missing(format!("there is no topic {name:?}")))?]
         }
         None => {
             let names = BTreeSet::from_iter(committed.keys().map(|(name, _)| name));
@@ -75,9 +75,9 @@ pub async fn preview(writer: &Writer<'_>, body: Value) -> Answer {
         chosen.extend(indexes.map(|index| (topic.id, (Arc::clone(&topic.name), *index))));
     }
     if chosen.is_empty() {
-        return Err(Refusal::missing("no partition is selected: name a topic, or a partition that it has"));
+        return Err(Rejection::missing("no partition is selected: name a topic, or a partition that it has"));
     } else if chosen.len() > PARTITIONS_MAX {
-        return Err(Refusal::bad(format!("a reset may have at most {PARTITIONS_MAX} partitions: select fewer")));
+        return Err(Rejection::bad(format!("a reset may have at most {PARTITIONS_MAX} partitions: select fewer")));
     }
     let partitions = Vec::from_iter(chosen.iter().map(|(_, partition)| partition.clone()));
     let at = |spec| offsets::of_partitions(node, partitions.clone(), spec);
@@ -86,7 +86,7 @@ pub async fn preview(writer: &Writer<'_>, body: Value) -> Answer {
     let mut rows = Vec::new();
     for (id, partition) in &chosen {
         let (name, index) = partition;
-        let silent = || Refusal::unavailable(format!("the leader of {name}-{index} does not respond"));
+        let silent = || Rejection::unavailable(format!("the leader of {name}-{index} does not respond"));
         let (start, end) = (*starts.get(partition).ok_or_else(silent)?, *ends.get(partition).ok_or_else(silent)?);
         let current = committed.get(partition).copied();
         let wanted = match target {
@@ -109,7 +109,7 @@ pub async fn preview(writer: &Writer<'_>, body: Value) -> Answer {
 type Offsets = Vec<(Arc<TopicImage>, Vec<(i32, i64)>)>;
 
 /// Commits the previewed offsets. The field `topics` is `[{topic, id, offsets: [[partition, offset], …]}, …]`.
-pub async fn reset(writer: &Writer<'_>, body: Value) -> Answer {
+pub async fn reset(writer: &Writer<'_>, body: Value) -> HttpResult {
     fn pairs(all: &Value) -> Option<Vec<(i32, i64)>> {
         let pair = |it: &Value| Some((it[0].as_i64()?.try_into().ok()?, it[1].as_i64().filter(|offset| *offset >= 0)?));
         all.as_array()?.iter().map(pair).collect()
@@ -126,7 +126,7 @@ pub async fn reset(writer: &Writer<'_>, body: Value) -> Answer {
     }
     let wanted: usize = all.iter().map(|(_, offsets)| offsets.len()).sum();
     if wanted == 0 {
-        return Err(Refusal::bad("no offset is given"));
+        return Err(Rejection::bad("no offset is given"));
     }
     let codes = match group.is_share() {
         true => alter_share_offsets(writer, &group, &all).await?,
@@ -142,7 +142,7 @@ pub async fn reset(writer: &Writer<'_>, body: Value) -> Answer {
 }
 
 /// Commits the offsets, and returns the error code of each partition.
-async fn commit(writer: &Writer<'_>, group: &Group, all: &Offsets) -> Answer<Vec<i16>> {
+async fn commit(writer: &Writer<'_>, group: &Group, all: &Offsets) -> HttpResult<Vec<i16>> {
     let partition = |&(partition_index, committed_offset): &(i32, i64)| OffsetCommitRequestPartition {
         partition_index,
         committed_offset,
@@ -159,7 +159,7 @@ async fn commit(writer: &Writer<'_>, group: &Group, all: &Offsets) -> Answer<Vec
     Ok(response.topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.error_code).collect())
 }
 
-async fn alter_share_offsets(writer: &Writer<'_>, group: &Group, all: &Offsets) -> Answer<Vec<i16>> {
+async fn alter_share_offsets(writer: &Writer<'_>, group: &Group, all: &Offsets) -> HttpResult<Vec<i16>> {
     let partition = |&(index, offset): &(i32, i64)| {
         AlterShareGroupOffsetsRequestPartition::default().with_partition_index(index).with_start_offset(offset)
     };
@@ -174,7 +174,7 @@ async fn alter_share_offsets(writer: &Writer<'_>, group: &Group, all: &Offsets) 
     Ok(response.responses.iter().flat_map(|topic| &topic.partitions).map(|it| it.error_code).collect())
 }
 
-pub async fn delete(writer: &Writer<'_>, body: Value) -> Answer {
+pub async fn delete(writer: &Writer<'_>, body: Value) -> HttpResult {
     const WHAT: &str = "The group was not deleted";
     let group = find(writer.node, writer.user, &Fields::parse(body, &["group"])?).await?;
     let request = DeleteGroupsRequest { groups_names: vec![text(&group.name)] };
@@ -185,7 +185,7 @@ pub async fn delete(writer: &Writer<'_>, body: Value) -> Answer {
 }
 
 /// Explains the errors that mean "the group has members". For example, an admin's commit gets UNKNOWN_MEMBER_ID.
-fn check_group_error(what: &str, code: i16) -> Answer<()> {
+fn check_group_error(what: &str, code: i16) -> HttpResult<()> {
     use KafkaError::{IllegalGeneration, NonEmptyGroup, RebalanceInProgress, StaleMemberEpoch, UnknownMemberId};
     let of_members = [UnknownMemberId, NonEmptyGroup, RebalanceInProgress, IllegalGeneration, StaleMemberEpoch];
     let message = of_members.iter().any(|error| error.code() == code).then(|| text(HAS_MEMBERS));

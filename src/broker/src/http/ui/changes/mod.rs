@@ -11,22 +11,22 @@ mod writer;
 
 use self::writer::{IN_DOUBT, Writer};
 use super::allowance::Lease;
-use crate::http::{Answer, Refusal, User};
+use crate::http::{HttpResult, Rejection, User};
 use crate::node::Node;
 use serde_json::Value;
 use std::sync::Arc;
 
-pub async fn answer(node: &Arc<Node>, user: &User, route: &str, body: Value, lease: &mut Lease<'_>) -> Answer {
+pub async fn respond(node: &Arc<Node>, user: &User, route: &str, body: Value, lease: &mut Lease<'_>) -> HttpResult {
     let writer = &Writer::admit(node, user).await?;
     let name = ["topic", "group", "subject"].iter().find_map(|field| body[field].as_str()).map(str::to_owned);
-    let answer = run(writer, route, body, lease).await;
-    if let Some(refusal) = answer.as_ref().err().filter(|refusal| refusal.status == IN_DOUBT) {
-        writer.log(&format!("try {route} on {}: {}", name.unwrap_or_default(), refusal.text));
+    let response = run(writer, route, body, lease).await;
+    if let Some(rejection) = response.as_ref().err().filter(|rejection| rejection.status == IN_DOUBT) {
+        writer.log(&format!("try {route} on {}: {}", name.unwrap_or_default(), rejection.text));
     }
-    answer
+    response
 }
 
-async fn run(writer: &Writer<'_>, route: &str, body: Value, lease: &mut Lease<'_>) -> Answer {
+async fn run(writer: &Writer<'_>, route: &str, body: Value, lease: &mut Lease<'_>) -> HttpResult {
     match route {
         "may" => forms::permissions(writer, body),
         "settings" => forms::settings(writer, body),
@@ -42,6 +42,6 @@ async fn run(writer: &Writer<'_>, route: &str, body: Value, lease: &mut Lease<'_
         "delete_group" => groups::delete(writer, body).await,
         "check_schema" => schemas::check(writer, body).await,
         "register_schema" => schemas::register(writer, body).await,
-        _ => Err(Refusal::missing("the web UI does not support this change")),
+        _ => Err(Rejection::missing("the web UI does not support this change")),
     }
 }

@@ -3,7 +3,7 @@
 use super::writer::{Writer, rejected};
 use crate::http::new_record::{self, NewRecord, PRODUCE_VERSION};
 use crate::http::ui::allowance::{Lease, Need};
-use crate::http::{Answer, Fields, Refusal, serializer};
+use crate::http::{Fields, HttpResult, Rejection, serializer};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ottla_base::errors::{ApiError, KafkaError};
@@ -11,14 +11,14 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_registry::parsed::Parsed;
 use serde_json::{Value, json};
 
-pub async fn produce(writer: &Writer<'_>, body: Value, lease: &mut Lease<'_>) -> Answer {
+pub async fn produce(writer: &Writer<'_>, body: Value, lease: &mut Lease<'_>) -> HttpResult {
     const WHAT: &str = "The record was not acknowledged";
     let fields = Fields::parse(body, &new_record::FIELDS)?;
     let name = fields.required_name("topic")?;
     writer.user.authorize(Operation::Describe, Resource::Topic(name))?;
     // The leader checks this too, but only after the record has been encoded.
-    writer.user.authorize(Operation::Write, Resource::Topic(name)).map_err(|refusal| {
-        rejected(WHAT, &ApiError { error: KafkaError::TopicAuthorizationFailed, message: Some(refusal.text) })
+    writer.user.authorize(Operation::Write, Resource::Topic(name)).map_err(|rejection| {
+        rejected(WHAT, &ApiError { error: KafkaError::TopicAuthorizationFailed, message: Some(rejection.text) })
     })?;
     lease.take(Need::List).await?;
     let NewRecord { partition, leader, request } = NewRecord::of(writer.node, &fields).await?;
@@ -33,12 +33,12 @@ pub async fn produce(writer: &Writer<'_>, body: Value, lease: &mut Lease<'_>) ->
 /// Describes the schema that the field `schema` selects for a key or value, with an example record.
 ///
 /// `like` holds the first bytes of an existing record in Base64, and selects that record's Protobuf message type.
-pub async fn serializer(writer: &Writer<'_>, body: Value, lease: &mut Lease<'_>) -> Answer {
+pub async fn serializer(writer: &Writer<'_>, body: Value, lease: &mut Lease<'_>) -> HttpResult {
     let fields = Fields::parse(body, &["topic", "field", "schema", "like"])?;
     let topic = fields.required_name("topic")?;
     writer.user.authorize(Operation::Write, Resource::Topic(topic))?;
     let field = fields.read("field", |it| it.as_str().filter(|it| ["key", "value"].contains(it)), "key or value")?;
-    let field = field.ok_or_else(|| Refusal::bad("the field field is required"))?;
+    let field = field.ok_or_else(|| Rejection::bad("the field field is required"))?;
     let choice = Fields::parse(fields.get("schema").cloned().unwrap_or_else(|| json!({})), &serializer::CHOICE)?;
     let like = fields.read("like", |it| STANDARD.decode(it.as_str()?).ok(), "base64")?.unwrap_or_default();
     lease.take(Need::List).await?;
@@ -54,7 +54,7 @@ pub async fn serializer(writer: &Writer<'_>, body: Value, lease: &mut Lease<'_>)
     let (example, message, messages) = schema.with(describe).await?;
     let (subject, version) = schema.version.unzip();
     Ok(json!({ "schema": {
-        "id": schema.id, "type": schema.answer["schemaType"], "subject": subject, "version": version,
+        "id": schema.id, "type": schema.response["schemaType"], "subject": subject, "version": version,
         "example": example, "message": message, "messages": messages,
     } }))
 }

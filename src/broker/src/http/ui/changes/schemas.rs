@@ -2,17 +2,17 @@
 
 use super::writer::Writer;
 use crate::http::serializer::escaped;
-use crate::http::{Answer, Fields, Refusal};
+use crate::http::{Fields, HttpResult, Rejection};
 use serde_json::{Value, json};
 
 /// Returns the reasons why the subject's compatibility level would reject the schema.
-pub async fn check(writer: &Writer<'_>, body: Value) -> Answer {
+pub async fn check(writer: &Writer<'_>, body: Value) -> HttpResult {
     let (subject, schema) = parse(body)?;
     let target = format!("/compatibility/subjects/{}/versions?verbose=true", escaped(&subject));
     Ok(json!({ "reasons": writer.call_registry(target, &schema).await?["messages"] }))
 }
 
-pub async fn register(writer: &Writer<'_>, body: Value) -> Answer {
+pub async fn register(writer: &Writer<'_>, body: Value) -> HttpResult {
     let (subject, schema) = parse(body)?;
     let registered = writer.call_registry(format!("/subjects/{}/versions", escaped(&subject)), &schema).await?;
     writer.log(&format!("register schema {} under the subject {subject}", registered["id"]));
@@ -20,12 +20,12 @@ pub async fn register(writer: &Writer<'_>, body: Value) -> Answer {
 }
 
 /// Returns the subject, and the body for the registry.
-fn parse(body: Value) -> Answer<(String, Value)> {
+fn parse(body: Value) -> HttpResult<(String, Value)> {
     let fields = Fields::parse(body, &["subject", "type", "schema", "references"])?;
     let subject = fields.required_name("subject")?;
     // An empty segment would make the path another route.
     if subject.is_empty() {
-        return Err(Refusal::bad("the subject is empty"));
+        return Err(Rejection::bad("the subject is empty"));
     }
     let schema = json!({
         "schemaType": fields.name("type")?, "schema": fields.text("schema")?, "references": fields.get("references"),

@@ -1,7 +1,7 @@
 //! Creates, configures, empties and deletes topics. A change to an existing topic carries both its name and its id.
 
 use super::writer::{IN_DOUBT, TIMEOUT_MS, Writer, checked, missing_result, topic_id};
-use crate::http::{Answer, Fields, Refusal};
+use crate::http::{Fields, HttpResult, Rejection};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::uuid_to_text;
 use ottla_client::text;
@@ -28,7 +28,7 @@ const HIGH_WATERMARK: i64 = -1;
 const ONLY_COMPACTED: &str = "Kafka deletes no records of a topic that is only compacted. Produce tombstones, delete the \
     topic, or set cleanup.policy=compact,delete first, which lets retention delete old records too.";
 
-pub async fn create(writer: &Writer<'_>, body: Value) -> Answer {
+pub async fn create(writer: &Writer<'_>, body: Value) -> HttpResult {
     const WHAT: &str = "The topic was not created";
     let fields = Fields::parse(body, &["topic", "partitions", "replicas", "config"])?;
     let name = fields.required_name("topic")?;
@@ -49,7 +49,7 @@ pub async fn create(writer: &Writer<'_>, body: Value) -> Answer {
 }
 
 /// Applies the settings in `config`, and removes those whose value is null.
-pub async fn configure(writer: &Writer<'_>, body: Value) -> Answer {
+pub async fn configure(writer: &Writer<'_>, body: Value) -> HttpResult {
     const WHAT: &str = "The configuration was not changed";
     let fields = Fields::parse(body, &["topic", "id", "config"])?;
     let topic = shown(writer, &fields)?;
@@ -72,7 +72,7 @@ pub async fn configure(writer: &Writer<'_>, body: Value) -> Answer {
 }
 
 /// Adds partitions to a topic. The field `partitions` is the new total.
-pub async fn add_partitions(writer: &Writer<'_>, body: Value) -> Answer {
+pub async fn add_partitions(writer: &Writer<'_>, body: Value) -> HttpResult {
     const WHAT: &str = "No partition was added";
     let fields = Fields::parse(body, &["topic", "id", "partitions"])?;
     let topic = shown(writer, &fields)?;
@@ -87,7 +87,7 @@ pub async fn add_partitions(writer: &Writer<'_>, body: Value) -> Answer {
 }
 
 /// Deletes the records of all partitions, or of `partition`. If one leader fails, the others are still asked.
-pub async fn empty(writer: &Writer<'_>, body: Value) -> Answer {
+pub async fn empty(writer: &Writer<'_>, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &["topic", "id", "partition"])?;
     let topic = shown(writer, &fields)?;
     let only = fields.index("partition")?;
@@ -97,7 +97,7 @@ pub async fn empty(writer: &Writer<'_>, body: Value) -> Answer {
     }
     let wanted: usize = by_leader.values().map(Vec::len).sum();
     if let Some(index) = only.filter(|_| wanted == 0) {
-        return Err(Refusal::missing(format!("{} has no partition {index}", topic.name)));
+        return Err(Rejection::missing(format!("{} has no partition {index}", topic.name)));
     }
     let (mut emptied, mut failure) = (0, None);
     for (leader, indexes) in by_leader {
@@ -106,8 +106,8 @@ pub async fn empty(writer: &Writer<'_>, body: Value) -> Answer {
         for result in delete_records(writer, &topic.name, leader, &indexes).await {
             match result {
                 Ok(()) => emptied += 1,
-                Err(refusal) if refusal.status == IN_DOUBT => failure = Some(refusal),
-                Err(refusal) => failure = failure.or(Some(refusal)),
+                Err(rejection) if rejection.status == IN_DOUBT => failure = Some(rejection),
+                Err(rejection) => failure = failure.or(Some(rejection)),
             }
         }
     }
@@ -116,14 +116,14 @@ pub async fn empty(writer: &Writer<'_>, body: Value) -> Answer {
     }
     match failure {
         None => Ok(json!({})),
-        Some(refusal) if emptied == 0 => Err(refusal),
-        Some(Refusal { status, text }) => {
-            Err(Refusal::new(status, format!("{emptied} of {wanted} partitions were emptied. {text}")))
+        Some(rejection) if emptied == 0 => Err(rejection),
+        Some(Rejection { status, text }) => {
+            Err(Rejection::new(status, format!("{emptied} of {wanted} partitions were emptied. {text}")))
         }
     }
 }
 
-async fn delete_records(writer: &Writer<'_>, name: &str, leader: i32, indexes: &[i32]) -> Vec<Answer<()>> {
+async fn delete_records(writer: &Writer<'_>, name: &str, leader: i32, indexes: &[i32]) -> Vec<HttpResult<()>> {
     let what = |index: i32| format!("Partition {index} was not emptied");
     let partition =
         |index: &i32| DeleteRecordsPartition::default().with_partition_index(*index).with_offset(HIGH_WATERMARK);
@@ -132,7 +132,7 @@ async fn delete_records(writer: &Writer<'_>, name: &str, leader: i32, indexes: &
     let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
     let response = match writer.send(&what(indexes.first().copied().unwrap_or(0)), leader, &request, 2).await {
         Ok(response) => response,
-        Err(refusal) => return vec![Err(refusal)],
+        Err(rejection) => return vec![Err(rejection)],
     };
     let results = response.topics.iter().flat_map(|topic| &topic.partitions).map(|it| {
         match KafkaError::from_code(it.error_code) {
@@ -142,7 +142,7 @@ async fn delete_records(writer: &Writer<'_>, name: &str, leader: i32, indexes: &
             Some(KafkaError::RequestTimedOut) => {
                 let index = it.partition_index;
                 let text = format!("Partition {index} was emptied at its leader, but not at all replicas.");
-                Err(Refusal::new(IN_DOUBT, text))
+                Err(Rejection::new(IN_DOUBT, text))
             }
             _ => checked(&what(it.partition_index), it.error_code, None),
         }
@@ -150,7 +150,7 @@ async fn delete_records(writer: &Writer<'_>, name: &str, leader: i32, indexes: &
     results.collect()
 }
 
-pub async fn delete(writer: &Writer<'_>, body: Value) -> Answer {
+pub async fn delete(writer: &Writer<'_>, body: Value) -> HttpResult {
     const WHAT: &str = "The topic was not deleted";
     let topic = shown(writer, &Fields::parse(body, &["topic", "id"])?)?;
     let by_id = DeleteTopicState::default().with_name(None).with_topic_id(topic.id);
@@ -162,12 +162,12 @@ pub async fn delete(writer: &Writer<'_>, body: Value) -> Answer {
     Ok(json!({}))
 }
 
-fn shown(writer: &Writer<'_>, fields: &Fields) -> Answer<Arc<TopicImage>> {
-    let id = fields.read("id", topic_id, "a topic's id")?.ok_or_else(|| Refusal::bad("the field id is required"))?;
+fn shown(writer: &Writer<'_>, fields: &Fields) -> HttpResult<Arc<TopicImage>> {
+    let id = fields.read("id", topic_id, "a topic's id")?.ok_or_else(|| Rejection::bad("the field id is required"))?;
     writer.topic(fields.required_name("topic")?, id)
 }
 
-fn config_in(fields: &Fields) -> Answer<Vec<(&str, Option<&str>)>> {
+fn config_in(fields: &Fields) -> HttpResult<Vec<(&str, Option<&str>)>> {
     fn entries(config: &Value) -> Option<Vec<(&str, Option<&str>)>> {
         let fits = |text: &str| text.len() <= i16::MAX as usize;
         let entries = config.as_object()?.iter().map(|(key, value)| match value {

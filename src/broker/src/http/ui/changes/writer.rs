@@ -5,7 +5,7 @@
 //!
 //! Invariant: a change is a Kafka request, or a call of the schema registry, with the permissions of the user.
 
-use crate::http::{Answer, Refusal, User, schema_registry};
+use crate::http::{HttpResult, Rejection, User, schema_registry};
 use crate::node::Node;
 use crate::security::authorization::OneLine;
 use crate::server::as_user;
@@ -32,9 +32,9 @@ pub struct Writer<'a> {
 impl<'a> Writer<'a> {
     /// Returns a writer, or fails if the web UI is read-only. Waits while the test controls are blocking client
     /// requests.
-    pub async fn admit(node: &'a Arc<Node>, user: &'a User) -> Answer<Writer<'a>> {
+    pub async fn admit(node: &'a Arc<Node>, user: &'a User) -> HttpResult<Writer<'a>> {
         if !node.testing.ui_writes {
-            return Err(Refusal::forbidden("the web UI is read-only: changes need --ui-write or --test-controls"));
+            return Err(Rejection::forbidden("the web UI is read-only: changes need --ui-write or --test-controls"));
         }
         if let Some(controls) = &node.testing.controls {
             controls.released().await;
@@ -43,26 +43,34 @@ impl<'a> Writer<'a> {
     }
 
     /// Sends a request as the user. `what` is the prefix of an error message.
-    pub async fn send<R: Request>(&self, what: &str, broker: i32, request: &R, version: i16) -> Answer<R::Response> {
+    pub async fn send<R: Request>(
+        &self,
+        what: &str,
+        broker: i32,
+        request: &R,
+        version: i16,
+    ) -> HttpResult<R::Response> {
         let asked = as_user::ask(self.node, self.user.caller(), broker, request, version).await;
         asked.map_err(|error| rejected(what, &error))
     }
 
-    pub async fn call_registry(&self, target: String, body: &Value) -> Answer {
+    pub async fn call_registry(&self, target: String, body: &Value) -> HttpResult {
         if !self.node.schemas.is_in_use() {
-            return Err(Refusal::conflict("there is no schema registry: it needs --schema-registry"));
+            return Err(Rejection::conflict("there is no schema registry: it needs --schema-registry"));
         }
         let call = Call { method: "POST".to_owned(), target, body: body.to_string().into() };
-        schema_registry::checked(&schema_registry::answer_user(self.node, self.user, &call).await)
+        schema_registry::checked(&schema_registry::respond_to_user(self.node, self.user, &call).await)
     }
 
     /// Returns the topic that the web UI showed, and rejects a recreated topic of the same name.
-    pub fn topic(&self, name: &str, id: Uuid) -> Answer<Arc<TopicImage>> {
+    pub fn topic(&self, name: &str, id: Uuid) -> HttpResult<Arc<TopicImage>> {
         self.user.authorize(Operation::Describe, Resource::Topic(name))?;
         match self.node.metadata.latest().topic(name) {
             Some(topic) if topic.id == id => Ok(Arc::clone(topic)),
-            Some(_) => Err(Refusal::conflict(format!("{name} has been deleted and created again since it was shown"))),
-            None => Err(Refusal::missing(format!("there is no topic {name:?}"))),
+            Some(_) => {
+                Err(Rejection::conflict(format!("{name} has been deleted and created again since it was shown")))
+            }
+            None => Err(Rejection::missing(format!("there is no topic {name:?}"))),
         }
     }
 
@@ -79,14 +87,14 @@ pub fn topic_id(value: &Value) -> Option<Uuid> {
 }
 
 /// Turns the error code and the message of a response into a result.
-pub fn checked(what: &str, code: i16, message: Option<&StrBytes>) -> Answer<()> {
+pub fn checked(what: &str, code: i16, message: Option<&StrBytes>) -> HttpResult<()> {
     match KafkaError::from_code(code).unwrap_or(KafkaError::UnknownServerError) {
         KafkaError::None => Ok(()),
         error => Err(rejected(what, &ApiError { error, message: message.map(ToString::to_string) })),
     }
 }
 
-pub fn rejected(what: &str, ApiError { error, message }: &ApiError) -> Refusal {
+pub fn rejected(what: &str, ApiError { error, message }: &ApiError) -> Rejection {
     use KafkaError::*;
     let status = match error {
         TopicAuthorizationFailed | GroupAuthorizationFailed | ClusterAuthorizationFailed => StatusCode::FORBIDDEN,
@@ -96,10 +104,10 @@ pub fn rejected(what: &str, ApiError { error, message }: &ApiError) -> Refusal {
     };
     let what = if status == IN_DOUBT { "The change was not confirmed, but may have been made" } else { what };
     let why = message.as_deref().filter(|it| !it.is_empty()).unwrap_or(error.default_message());
-    Refusal::new(status, format!("{what}. {why} ({})", error.name()))
+    Rejection::new(status, format!("{what}. {why} ({})", error.name()))
 }
 
 /// Returns the error for a response that is missing the expected result.
-pub fn missing_result(what: &str) -> Refusal {
+pub fn missing_result(what: &str) -> Rejection {
     rejected(what, &ApiError::bare(KafkaError::UnknownServerError))
 }

@@ -169,7 +169,7 @@ fn the_voters_in_the_log_are_asked_too() {
     assert_eq!(asked, [1, 2, 3, 8].map(address));
     // A response need not include the leader's endpoint.
     let content = Err(KafkaError::FencedLeaderEpoch);
-    broker.answered(FetchedMetadata { leader: (8, 4), address: None, content }, at(500)).unwrap();
+    broker.on_response(FetchedMetadata { leader: (8, 4), address: None, content }, at(500)).unwrap();
     assert_eq!(broker.leader().address, Some(address(8)));
 }
 
@@ -179,7 +179,7 @@ fn broker_abandons_a_resigned_leader_that_still_reports_itself() {
     follow(&mut broker, &leader_log(1, 3, &[(3, 2)]), 0).unwrap();
     let rejection = FetchedMetadata { leader: (1, 3), address: None, content: Err(KafkaError::NotLeaderOrFollower) };
     let leaders = [1_000, 2_000, 3_000, 3_001].map(|ms| {
-        broker.answered(rejection.clone(), at(ms)).unwrap();
+        broker.on_response(rejection.clone(), at(ms)).unwrap();
         broker.leader().id
     });
     assert_eq!(leaders, [1, 1, 1, -1]);

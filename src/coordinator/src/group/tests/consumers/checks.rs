@@ -49,23 +49,23 @@ impl World {
         assert!(exists != [true, false], "the log has lost a classic group, compacted to {compacted_to}");
     }
 
-    pub fn check_answer(&mut self, token: RequestToken, response: &GroupResponse) {
-        assert!(self.unanswered.remove(&token), "a request is answered twice: {response:?}");
+    pub fn check_response(&mut self, token: RequestToken, response: &GroupResponse) {
+        assert!(self.in_flight.remove(&token), "a request is answered twice: {response:?}");
         let Some(is_stale) = self.is_stale.remove(&token) else { return };
         let error = match response {
             GroupResponse::OffsetCommit(response) => response.topics[0].partitions[0].1,
-            GroupResponse::ConsumerHeartbeat(answer) => answer.as_ref().err().map_or(KafkaError::None, |it| it.error),
+            GroupResponse::ConsumerHeartbeat(reply) => reply.as_ref().err().map_or(KafkaError::None, |it| it.error),
             other => panic!("{other:?}"),
         };
-        let is_refused = matches!(
+        let is_rejected = matches!(
             error,
             KafkaError::StaleMemberEpoch
                 | KafkaError::FencedMemberEpoch
                 | KafkaError::IllegalGeneration
                 | KafkaError::UnknownMemberId
         );
-        assert!(is_refused || !is_stale, "a stale request is taken: {response:?}");
-        assert!(is_stale || !is_refused, "a member may not commit what it uses: {response:?}");
+        assert!(is_rejected || !is_stale, "a stale request is taken: {response:?}");
+        assert!(is_stale || !is_rejected, "a member may not commit what it uses: {response:?}");
         if is_stale {
             self.saw("a stale request is refused");
         }
@@ -111,14 +111,14 @@ impl World {
             }
             assert!(second < 60, "members are not those who live: all have gone");
             self.f.advance(1_000);
-            self.answers();
+            self.deliver_responses();
         }
         // A classic group waits for the ids that it has handed out.
         if self.group().is_none() {
             self.f.advance(60_000);
-            self.answers();
+            self.deliver_responses();
         }
-        assert!(self.unanswered.is_empty(), "requests are never answered: {:?}", self.unanswered);
+        assert!(self.in_flight.is_empty(), "requests are never answered: {:?}", self.in_flight);
         assert!(self.f.shard.next_deadline().is_none_or(|ms| ms >= NEVER_MS), "a timer is left");
         assert!(self.config.memory.used() == 0, "memory is left: {} bytes", self.config.memory.used());
         self.check_replay();

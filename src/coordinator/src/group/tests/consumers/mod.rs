@@ -57,7 +57,7 @@ struct World {
     names: BTreeMap<Uuid, &'static str>,
     /// Where the log may be committed, truncated or compacted to: never within a batch.
     batch_ends: BTreeSet<usize>,
-    unanswered: BTreeSet<RequestToken>,
+    in_flight: BTreeSet<RequestToken>,
     /// Responses that the fixture has not seen.
     unloaded: Vec<(RequestToken, GroupResponse)>,
     regexes_to_resolve: VecDeque<Vec<String>>,
@@ -110,7 +110,7 @@ impl World {
             image: Arc::default(),
             names: BTreeMap::new(),
             batch_ends: BTreeSet::from([0]),
-            unanswered: BTreeSet::new(),
+            in_flight: BTreeSet::new(),
             unloaded: Vec::new(),
             regexes_to_resolve: VecDeque::new(),
             commits: Vec::new(),
@@ -152,7 +152,7 @@ impl World {
         self.trace(format_args!("> {request:?}"));
         self.plant_in_request(&mut request);
         let token = self.f.send(request);
-        self.unanswered.insert(token);
+        self.in_flight.insert(token);
         self.observe_writes();
         token
     }
@@ -197,7 +197,7 @@ impl World {
             89 => self.fail_over(),
             90..=92 => {
                 let errors = [KafkaError::NotEnoughReplicas, KafkaError::KafkaStorageError];
-                self.f.refuse = (self.f.refuse.is_none() && self.rng.one_in(5)).then(|| errors[self.below(2)]);
+                self.f.reject = (self.f.reject.is_none() && self.rng.one_in(5)).then(|| errors[self.below(2)]);
             }
             93..=95 => self.f.commits_at_once = !self.rng.one_in(4),
             96 if self.member_count() == 0 => drop(self.send(GroupRequest::DeleteGroups(vec![G.into()]))),
@@ -206,7 +206,7 @@ impl World {
                 self.f.commit_to(end as i64);
             }
         }
-        self.answers();
+        self.deliver_responses();
         self.check();
     }
 
@@ -215,17 +215,17 @@ impl World {
         if ends.is_empty() { to } else { ends[self.below(ends.len())] }
     }
 
-    fn answers(&mut self) {
+    fn deliver_responses(&mut self) {
         self.observe_writes();
         loop {
-            let mut answers = std::mem::take(&mut self.unloaded);
-            answers.extend(self.f.take_all());
-            if answers.is_empty() {
+            let mut responses = std::mem::take(&mut self.unloaded);
+            responses.extend(self.f.take_all());
+            if responses.is_empty() {
                 return;
             }
-            for (token, response) in answers {
+            for (token, response) in responses {
                 self.trace(format_args!("< {token:?} {response:?}"));
-                self.check_answer(token, &response);
+                self.check_response(token, &response);
                 if let GroupResponse::ConsumerHeartbeat(Ok(heartbeat_result)) = &response
                     && !heartbeat_result.regexes_to_resolve.is_empty()
                 {
@@ -274,9 +274,9 @@ impl World {
         self.metadata.replay(&record, self.metadata.image().last_offset() + 1, 1, 0).unwrap();
     }
 
-    fn publish(&mut self, tells: bool) {
+    fn publish(&mut self, notifies: bool) {
         self.image = self.metadata.publish().unwrap().0;
-        if tells {
+        if notifies {
             self.f.shard.state_mut().on_metadata(&self.image);
         }
     }
@@ -358,12 +358,12 @@ impl World {
         for _ in 0..seconds {
             for which in 0..self.clients.len() {
                 self.act(which);
-                self.answers();
+                self.deliver_responses();
                 self.check_owners();
             }
             self.match_patterns();
             self.f.advance(1_000);
-            self.answers();
+            self.deliver_responses();
         }
         self.check_replay();
     }
@@ -371,9 +371,9 @@ impl World {
     fn run(mut self) -> World {
         (0..EVENTS).for_each(|_| self.event());
         self.saw("the faults end");
-        (self.has_faults, self.f.refuse, self.f.commits_at_once) = (false, None, true);
+        (self.has_faults, self.f.reject, self.f.commits_at_once) = (false, None, true);
         self.f.commit();
-        self.answers();
+        self.deliver_responses();
         self.recover_clients();
         self.run_for(50);
         // If only classic members remain, the clients detect topic changes. As in Kafka, a consumer group that may not
@@ -386,7 +386,7 @@ impl World {
         for which in 0..self.clients.len() {
             let sends_leave = !self.rng.one_in(3);
             self.stop(which, sends_leave);
-            self.answers();
+            self.deliver_responses();
         }
         self.check_nothing_is_left();
         self

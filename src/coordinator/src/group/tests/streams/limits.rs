@@ -20,7 +20,7 @@ fn wide(parts: usize, topics: usize) -> Topology {
 }
 
 /// Returns the error of a first join, which must leave no state.
-fn refusal(memory_bytes: usize, topology: Topology, offsets: i32) -> Option<KafkaError> {
+fn rejection(memory_bytes: usize, topology: Topology, offsets: i32) -> Option<KafkaError> {
     let memory = Arc::new(Memory::new(memory_bytes));
     let mut f = Fixture::with(GroupConfig { memory: Arc::clone(&memory), ..GroupConfig::default() });
     let offset = |partition| TaskOffset { subtopology: "0".into(), partition, offset: 0 };
@@ -32,21 +32,21 @@ fn refusal(memory_bytes: usize, topology: Topology, offsets: i32) -> Option<Kafk
         task_offsets: Some((0..offsets).map(offset).collect()),
         ..Heartbeat::default()
     };
-    let answer = f.call(GroupRequest::StreamsHeartbeat(version(1), Box::new(request)));
-    let GroupResponse::StreamsHeartbeat(answer) = answer else { panic!("{answer:?}") };
-    answer.err().map(|error| error.error).inspect(|_| assert_eq!((f.log.len(), memory.used()), (0, 0)))
+    let response = f.call(GroupRequest::StreamsHeartbeat(version(1), Box::new(request)));
+    let GroupResponse::StreamsHeartbeat(response) = response else { panic!("{response:?}") };
+    response.err().map(|error| error.error).inspect(|_| assert_eq!((f.log.len(), memory.used()), (0, 0)))
 }
 
 #[test]
 fn topologies_and_reported_offsets_are_bounded() {
     const AMPLE: usize = 1 << 30;
-    assert_eq!(refusal(AMPLE, wide(1_000, 50), 100_000), None);
-    assert_eq!(refusal(AMPLE, wide(1_001, 1), 0), Some(KafkaError::StreamsInvalidTopology));
-    assert_eq!(refusal(AMPLE, wide(1, 50_001), 0), Some(KafkaError::StreamsInvalidTopology));
-    assert_eq!(refusal(AMPLE, topology(), 100_001), Some(KafkaError::InvalidRequest));
-    assert_eq!(refusal(50_000, topology(), 100), None);
-    assert_eq!(refusal(50_000, topology(), 1_000), Some(KafkaError::GroupMaxSizeReached));
-    assert_eq!(refusal(50_000, wide(1, 1_000), 0), Some(KafkaError::GroupMaxSizeReached));
+    assert_eq!(rejection(AMPLE, wide(1_000, 50), 100_000), None);
+    assert_eq!(rejection(AMPLE, wide(1_001, 1), 0), Some(KafkaError::StreamsInvalidTopology));
+    assert_eq!(rejection(AMPLE, wide(1, 50_001), 0), Some(KafkaError::StreamsInvalidTopology));
+    assert_eq!(rejection(AMPLE, topology(), 100_001), Some(KafkaError::InvalidRequest));
+    assert_eq!(rejection(50_000, topology(), 100), None);
+    assert_eq!(rejection(50_000, topology(), 1_000), Some(KafkaError::GroupMaxSizeReached));
+    assert_eq!(rejection(50_000, wide(1, 1_000), 0), Some(KafkaError::GroupMaxSizeReached));
 }
 
 #[test]

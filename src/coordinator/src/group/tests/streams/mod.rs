@@ -142,7 +142,7 @@ impl World {
             }
             87 | 88 => self.even_out(),
             89 => self.fail_over(),
-            90..=92 => self.f.refuse = self.rng.one_in(6).then_some(KafkaError::NotEnoughReplicas),
+            90..=92 => self.f.reject = self.rng.one_in(6).then_some(KafkaError::NotEnoughReplicas),
             93..=95 => self.f.commits_at_once = !self.rng.one_in(4),
             _ => self.f.commit(),
         }
@@ -178,7 +178,7 @@ impl World {
                 self.check_replay();
             }
         }
-        (self.has_faults, self.f.refuse, self.f.commits_at_once) = (false, None, true);
+        (self.has_faults, self.f.reject, self.f.commits_at_once) = (false, None, true);
         self.f.commit();
         self.resize("in", self.partitions("in").max(1));
         for _ in 0..40 {

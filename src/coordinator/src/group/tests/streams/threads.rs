@@ -95,10 +95,10 @@ impl World {
     pub fn deliver(&mut self) {
         for (token, response) in self.f.take_all() {
             let Some(which) = self.threads.iter().position(|thread| thread.waits_for == Some(token)) else { continue };
-            let GroupResponse::StreamsHeartbeat(answer) = response else { panic!("{response:?}") };
+            let GroupResponse::StreamsHeartbeat(reply) = response else { panic!("{response:?}") };
             let (is_lost, thread) = (self.goes_wrong(10), &mut self.threads[which]);
             thread.waits_for = None;
-            match answer.map_err(|error| error.error) {
+            match reply.map_err(|error| error.error) {
                 _ if is_lost => {
                     thread.last_reported = None;
                     self.seen.insert("an answer is lost");

@@ -22,7 +22,7 @@ pub(super) async fn check(context: &RequestContext, params: &Params, fetch: &mut
         let unchecked = Vec::from_iter(unchecked);
         let replicas = Arc::clone(&context.node().replicas);
         let bound = params.bound;
-        let mut room = u64::try_from(params.max_bytes).unwrap_or(0);
+        let mut remaining = u64::try_from(params.max_bytes).unwrap_or(0);
         let checking = crate::limits::disk_reads::spawn(move || {
             let mut failed = Vec::new();
             for (at, replica, offset, max_bytes) in unchecked {
@@ -31,11 +31,11 @@ pub(super) async fn check(context: &RequestContext, params: &Params, fetch: &mut
                 // For a remote offset, check the first local records: the remote range before them may be empty.
                 let offset = if view.log.is_remote(offset) { view.log.local_start_offset } else { offset };
                 match view.log.check_read(offset, max_bytes, view.bound(bound), bound == ReadBound::LastStableOffset) {
-                    Ok(bytes) => room = room.saturating_sub(bytes),
+                    Ok(bytes) => remaining = remaining.saturating_sub(bytes),
                     Err(error) => failed.push((at, error)),
                 }
                 replicas.note_findings(&replica);
-                if room == 0 {
+                if remaining == 0 {
                     break;
                 }
             }

@@ -31,7 +31,7 @@ use std::time::Duration;
 pub async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     let version = context.version();
     if let Err(error) = context.authorize(Operation::ClusterAction, Resource::Cluster) {
-        return super::refused(&context, &request, error);
+        return super::rejected(&context, &request, error);
     }
     let is_ours = request.cluster_id.as_ref().is_none_or(|id| id.as_str() == context.node().cluster_id);
     let asked = request.topics.first().filter(|topic| {

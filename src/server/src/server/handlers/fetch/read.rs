@@ -523,7 +523,7 @@ fn failed(
         out.diverging_epoch = replica.and_then(|it| it.view().log.lost_from(offset)).map(|it| (it.epoch, it.offset));
     }
     if error == KafkaError::NotLeaderOrFollower && params.replica_id < 0 {
-        context.node().sends_on();
+        context.node().note_redirect();
     }
     if params.version >= 16 && matches!(error, KafkaError::NotLeaderOrFollower | KafkaError::FencedLeaderEpoch) {
         let image = context.node().metadata.latest();

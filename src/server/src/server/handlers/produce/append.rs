@@ -1,6 +1,6 @@
 //! Validates one partition's records, and puts them into its inbox.
 
-use super::respond::{Outcome, count_failure, error_response, name_leader, refused_response, response_with_message};
+use super::respond::{Outcome, count_failure, error_response, name_leader, rejected_response, response_with_message};
 use super::transactional::{self, Verdict};
 use super::{causes, min_isr, schemas};
 use crate::limits::budget::{RecordsMemory, RequestMemory, Reservation};
@@ -69,9 +69,13 @@ pub(super) async fn append(
     let Shared { acks, frame_bytes, .. } = *shared;
     let node = context.node();
     let version = context.version();
-    let refuse = |error| Outcome::Done(error_response(index, error));
+    let reject_with = |error| Outcome::Done(error_response(index, error));
     let Some(Target { topic, replicas }) = target else {
-        return refuse(if version > 12 { KafkaError::UnknownTopicId } else { KafkaError::UnknownTopicOrPartition });
+        return reject_with(if version > 12 {
+            KafkaError::UnknownTopicId
+        } else {
+            KafkaError::UnknownTopicOrPartition
+        });
     };
     // A topic's partitions are numbered without gaps.
     if !usize::try_from(index).is_ok_and(|index| index < topic.partition_count()) {
@@ -79,7 +83,7 @@ pub(super) async fn append(
         return reject(index, KafkaError::UnknownTopicOrPartition, why);
     }
     if let Err(error) = intercept::before_append(context, (&topic.name, index), &records, acks).await {
-        return refuse(error);
+        return reject_with(error);
     }
     if let Some(rejected) = check(context, topic, index, &records, acks) {
         return rejected;
@@ -89,8 +93,8 @@ pub(super) async fn append(
         // This broker is about to lead: a client that learned of it first is not redirected.
         wait_for_latest_metadata(context).await;
     }
-    if let Some(error) = node.refusal(&replica, if acks == -1 { Acks::All } else { Acks::Leader }) {
-        return refuse(error);
+    if let Some(error) = node.rejection(&replica, if acks == -1 { Acks::All } else { Acks::Leader }) {
+        return reject_with(error);
     }
     let txn = match verdict.map_err(|error| transactional::client_error(context, error)) {
         Ok(txn) => txn,
@@ -123,7 +127,7 @@ pub(super) async fn append(
                 None => continue,
             },
             Some(Err(error)) => return invalid(&replica, error, records.len(), shared),
-            None => return refuse(KafkaError::UnknownServerError),
+            None => return reject_with(KafkaError::UnknownServerError),
         }
     };
     if let Some(validation) = &settings.schema_validation {
@@ -208,7 +212,7 @@ fn invalid(replica: &Replica, mut error: ProduceError, bytes: usize, shared: &mu
     error.record_errors.truncate(shared.record_errors_left);
     error.record_errors.shrink_to_fit();
     shared.record_errors_left -= error.record_errors.len();
-    Outcome::Rejected(refused_response(replica.index, replica, error), cause)
+    Outcome::Rejected(rejected_response(replica.index, replica, error), cause)
 }
 
 /// Puts a batch into its partition's inbox, and writes it unless the cork is set. Returns the append if the inbox is

@@ -137,7 +137,7 @@ pub(super) fn response_with_message(index: i32, code: i16, message: Option<&str>
     PartitionResponse { error_message: message.map(str::to_owned), ..PartitionResponse::new(index, code) }
 }
 
-pub(super) fn refused_response(index: i32, replica: &Replica, error: ProduceError) -> PartitionResponse {
+pub(super) fn rejected_response(index: i32, replica: &Replica, error: ProduceError) -> PartitionResponse {
     let mut response = PartitionResponse::new(index, error.code.code());
     if error.with_log_start_offset {
         response.log_start_offset = replica.view().log.log_start_offset;
@@ -189,7 +189,7 @@ fn finish_append(
 /// Adds the current leader to the response. A client switches to it immediately if its epoch is newer than the known
 /// one, and otherwise after `retry.backoff.ms` (KIP-951).
 pub(super) fn name_leader(context: &RequestContext, topic_id: Uuid, response: &mut PartitionResponse) {
-    context.node().sends_on();
+    context.node().note_redirect();
     if let Some(partition) = context.node().metadata.latest().partition(topic_id, response.index) {
         response.current_leader = (partition.leader, partition.leader_epoch);
     }
@@ -213,15 +213,15 @@ mod tests {
 
     #[tokio::test]
     async fn only_the_wait_for_other_replicas_times_out() {
-        for (acks, is_answered) in [(-1, false), (0, true), (1, true)] {
+        for (acks, has_response) in [(-1, false), (0, true), (1, true)] {
             let (sender, result) = oneshot::channel();
             let waiting = tokio::spawn(async move { appended(acks, result, Duration::ZERO, &mut None).await });
-            while !is_answered && !waiting.is_finished() {
+            while !has_response && !waiting.is_finished() {
                 tokio::task::yield_now().await;
             }
             // Sending fails if the wait has already timed out.
             let _ = sender.send(Err(AppendFailure::NotLeader));
-            assert_eq!(waiting.await.unwrap().is_some(), is_answered, "acks={acks}");
+            assert_eq!(waiting.await.unwrap().is_some(), has_response, "acks={acks}");
         }
     }
 }

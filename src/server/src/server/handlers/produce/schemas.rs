@@ -25,7 +25,7 @@ use std::sync::Arc;
 const SCHEMAS_MAX: usize = 1000;
 /// After this many rejections, the batch's remaining ids are not looked up. Data without schemas can look like a
 /// different id in every record.
-const REFUSALS_MAX: usize = 8;
+const REJECTIONS_MAX: usize = 8;
 
 /// Why a batch is not appended.
 #[derive(Debug)]
@@ -55,16 +55,16 @@ pub async fn validate(
     }
     let uses = walk(batch, validation, distinct_uses).await?;
     if uses.len() > SCHEMAS_MAX {
-        replica.meters.mark(TopicMeter::SchemaRefusedBatches, 1);
+        replica.meters.mark(TopicMeter::SchemaRejectedBatches, 1);
         let why = format!("The batch has more than {SCHEMAS_MAX} different schema ids");
         return Err(Failure::Invalid(ProduceError::invalid_batch(why)));
     }
     let registry = node.metadata.image().topic(TOPIC).map(|topic| topic.id);
-    let mut refused = BTreeMap::<Use, Arc<str>>::new();
+    let mut rejected = BTreeMap::<Use, Arc<str>>::new();
     for (field, schema) in uses {
         let verdict = match schema {
-            None => Verdict::Refused(without_id(field)),
-            Some(_) if refused.len() >= REFUSALS_MAX => continue,
+            None => Verdict::Rejected(without_id(field)),
+            Some(_) if rejected.len() >= REJECTIONS_MAX => continue,
             Some(schema) => {
                 let topic = Arc::clone(&replica.topic);
                 let question = Question { registry, topic, validation: Arc::clone(validation), field, schema };
@@ -73,16 +73,16 @@ pub async fn validate(
         };
         match verdict {
             Verdict::Accepted => {}
-            Verdict::Refused(why) => _ = refused.insert((field, schema), why),
-            Verdict::Unavailable(why) if refused.is_empty() => return Err(deferred(node, replica, batch, &why)),
+            Verdict::Rejected(why) => _ = rejected.insert((field, schema), why),
+            Verdict::Unavailable(why) if rejected.is_empty() => return Err(deferred(node, replica, batch, &why)),
             Verdict::Unavailable(_) => break,
         }
     }
-    if refused.is_empty() {
+    if rejected.is_empty() {
         return Ok(());
     }
-    replica.meters.mark(TopicMeter::SchemaRefusedBatches, 1);
-    let name_records = move |batch: &_, validation: &_, limit| record_errors(batch, validation, limit, &refused);
+    replica.meters.mark(TopicMeter::SchemaRejectedBatches, 1);
+    let name_records = move |batch: &_, validation: &_, limit| record_errors(batch, validation, limit, &rejected);
     Err(Failure::Invalid(walk(batch, validation, name_records).await?))
 }
 
@@ -118,13 +118,13 @@ fn record_errors(
     batch: &ValidatedBatch,
     validation: &SchemaValidation,
     limit: usize,
-    refused: &BTreeMap<Use, Arc<str>>,
+    rejected: &BTreeMap<Use, Arc<str>>,
 ) -> Result<ProduceError, BatchError> {
     let mut errors = Vec::new();
     let mut count = 0;
     let mut last_index = None;
     for_each_id(&batch.header, &batch.payload, validation, limit, |index, field, schema| {
-        if let Some(why) = refused.get(&(field, schema))
+        if let Some(why) = rejected.get(&(field, schema))
             && last_index.replace(index) != Some(index)
         {
             count += 1;

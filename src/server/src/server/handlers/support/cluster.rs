@@ -2,7 +2,7 @@
 
 use crate::server::context::RequestContext;
 use ottla_base::errors::{ApiError, KafkaError};
-use ottla_controller::wire::{Answer, Question, VoterRequest};
+use ottla_controller::wire::{ControllerResponse, Question, VoterRequest};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::requests::{Request, Response};
 use ottla_protocol::messages::BrokerId;
@@ -32,12 +32,12 @@ pub async fn decide_for_broker(
     let Some((exchange, own)) = context.own.as_ref().zip(controller.own()) else {
         return controller.request(request, timeout_ms).await;
     };
-    let Some(Answer::Decided((result, offset))) = own.inbox.answer(Question::Decide(request)).await else {
+    let Some(ControllerResponse::Decided((result, offset))) = own.inbox.respond(Question::Decide(request)).await else {
         return Err(ApiError::bare(KafkaError::NotController));
     };
-    let mut told = exchange.told.lock();
-    told.offset = Some(offset);
-    told.message = result.as_ref().err().and_then(|error| error.message.clone());
+    let mut returned = exchange.returned.lock();
+    returned.offset = Some(offset);
+    returned.message = result.as_ref().err().and_then(|error| error.message.clone());
     result
 }
 

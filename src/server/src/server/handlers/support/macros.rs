@@ -1,14 +1,14 @@
 //! The macros with which a handler's file declares its entry of `server::registry`.
 
-/// The permissions that an API needs: `everybody`, or `Read Group, Read Topic`, or `Alter Cluster else refusal`, where
-/// `refusal` is a function of `handlers/refusals.rs`.
+/// The permissions that an API needs: `everybody`, or `Read Group, Read Topic`, or `Alter Cluster else rejection`,
+/// where `rejection` is a function of `handlers/rejections.rs`.
 macro_rules! permissions {
     (everybody) => {
         $crate::server::context::Permissions::Everybody
     };
-    ($operation:ident Cluster else $refusal:ident) => {
+    ($operation:ident Cluster else $reject:ident) => {
         $crate::server::context::Permissions::Cluster(ottla_metadata::acl::Operation::$operation, |context, body, why| {
-            $crate::server::dispatch::refused(context, body, |request| super::refusals::$refusal(context, request, why))
+            $crate::server::dispatch::rejected(context, body, |request| super::rejections::$reject(context, request, why))
         })
     };
     ($($operation:ident $resource:ident),+) => {

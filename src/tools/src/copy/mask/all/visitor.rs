@@ -90,11 +90,11 @@ impl<'a> Visitor<'a> {
         let is_literal = matches!(value.trim_ascii_start().first(), Some(b'-' | b'0'..=b'9' | b't' | b'f' | b'n'));
         let json = if is_literal { self.json(value) } else { self.embedded_json(value) };
         self.tally.formless += u64::from(json.is_none() && !value.is_empty() && self.must_replace(value));
-        json.or_else(|| self.whole(value))
+        json.or_else(|| self.entire_value(value))
     }
 
     pub fn any_bytes(&mut self, value: &[u8]) -> Option<Vec<u8>> {
-        self.embedded_json(value).or_else(|| self.whole(value))
+        self.embedded_json(value).or_else(|| self.entire_value(value))
     }
 
     fn any_text(&mut self, value: &[u8]) -> Option<Vec<u8>> {
@@ -118,7 +118,7 @@ impl<'a> Visitor<'a> {
         masked
     }
 
-    fn whole(&mut self, value: &[u8]) -> Option<Vec<u8>> {
+    fn entire_value(&mut self, value: &[u8]) -> Option<Vec<u8>> {
         let is_replaced = self.replace_or_count(value);
         is_replaced.then(|| if pseudonyms::is_text(value) { self.text(value).into_bytes() } else { self.fixed(value) })
     }

@@ -26,7 +26,7 @@ impl ReplicaManager {
         if !has_tiering && tiering.is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
             // The log would begin at its first local segment, and everything below would then be deleted from the
             // remote store.
-            return Err(LogError::Refused(format!(
+            return Err(LogError::Rejected(format!(
                 "{topic} has remote.storage.enable=true, and remote.log.storage.system.enable is false on this \
                  broker. The log is left as it is. To serve the local records here, and permanently give up those \
                  that are only in the remote store, set remote.storage.enable=false,remote.log.delete.on.disable=true \
@@ -35,7 +35,7 @@ impl ReplicaManager {
         }
         let owner = self.other_owner(topic, change.topic_id, change.index, known)?;
         match owner.and_then(|id| image.topic_by_id(id)) {
-            Some(owner) => Err(LogError::Refused(format!(
+            Some(owner) => Err(LogError::Rejected(format!(
                 "the directory {} holds a log of the topic {}, as happens on a file system that ignores the case of names. Delete \
                  the topic {topic}, and choose another name",
                 self.directories.path(known.directory).join(log_dir_name(topic, change.index)).display(),

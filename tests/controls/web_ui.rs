@@ -61,10 +61,10 @@ fn a_large_record_is_truncated_in_a_list_and_complete_when_read_alone() {
     }
     let listed = &node.ask("records", json!({ "topic": "t" }))["records"][0];
     assert_eq!((&listed["value"]["size"], text_of(&listed["value"]).len()), (&json!(1_000_000), 1024));
-    let whole = node.ask("record", json!({ "topic": "t", "partition": written["partition"], "offset": 4 }));
-    assert_eq!((text_of(&whole["value"]), &whole["headers"]), (value, &json!([{ "name": "a", "value": null }])));
+    let complete = node.ask("record", json!({ "topic": "t", "partition": written["partition"], "offset": 4 }));
+    assert_eq!((text_of(&complete["value"]), &complete["headers"]), (value, &json!([{ "name": "a", "value": null }])));
     assert_eq!(
-        node.refusal("/api/record", json!({ "topic": "t", "partition": written["partition"], "offset": 5 })).0,
+        node.rejection("/api/record", json!({ "topic": "t", "partition": written["partition"], "offset": 5 })).0,
         404
     );
 }
@@ -156,7 +156,7 @@ fn a_batch_beyond_the_memory_of_a_query_fails_only_its_partition() {
     assert_eq!(produce_to(&mut client, "t", 1, batch(&["small"])).error_code, 0);
     let page = node.ask("records", json!({ "topic": "t" }));
     assert_eq!((&page["unavailable"], each(&page["records"], "partition")), (&json!([0]), json!([1])));
-    let (status, why) = node.refusal("/api/record", json!({ "topic": "t", "partition": 0, "offset": 0 }));
+    let (status, why) = node.rejection("/api/record", json!({ "topic": "t", "partition": 0, "offset": 0 }));
     assert!(status == 503 && why.starts_with("t-0 cannot be read: it has a batch of more than 8 MiB"), "{why}");
     assert_eq!(page["failure"], why);
 }
@@ -169,7 +169,8 @@ fn an_export_flags_a_value_that_is_too_large_to_decode_but_not_a_corrupt_one() {
     let values: [&[u8]; 3] = [b"\0\0\0\0\x01\x02\0", b"\0\0\0\0\x01\x80\x80\x40\0", b"\0\0\0\0\x01\x80"];
     let records = build(|b| values.into_iter().for_each(|value| _ = b.append_kv(now_ms(), None, Some(value))));
     assert_eq!(produce(&mut node.broker.connect(), "t", records).error_code, 0);
-    let shown = |whole: bool| each(&node.ask("records", json!({ "topic": "t", "whole": whole }))["records"], "value");
+    let shown =
+        |complete: bool| each(&node.ask("records", json!({ "topic": "t", "whole": complete }))["records"], "value");
     let exported = shown(true);
     assert_eq!(each(&exported, "decoded"), json!(["[null]", null, null]));
     assert_eq!(each(&exported, "too_large_to_decode"), json!([null, true, null]));

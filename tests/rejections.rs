@@ -21,10 +21,10 @@ fn files_in(dir: &Path) -> Vec<PathBuf> {
 #[test]
 fn a_node_with_tiered_storage_and_no_store_does_not_start() {
     let dir = tempfile::tempdir().unwrap();
-    let refusal = start(Broker::options(dir.path(), &["remote.log.storage.system.enable=true"])).unwrap_err().message;
+    let rejection = start(Broker::options(dir.path(), &["remote.log.storage.system.enable=true"])).unwrap_err().message;
     assert!(
-        refusal.contains("tiered storage needs rsm.config.storage.backend.class, or rsm.config.storage.url"),
-        "{refusal}"
+        rejection.contains("tiered storage needs rsm.config.storage.backend.class, or rsm.config.storage.url"),
+        "{rejection}"
     );
     assert!(!data(dir.path(), "").exists());
 }
@@ -78,8 +78,8 @@ fn a_controller_of_kafkas_quorum_serves_nothing_alone_and_keeps_its_log() {
         let before = std::fs::read(&segment).unwrap();
         let mut settings = of_cluster(id, reserved_ports());
         settings.push("initial.broker.registration.timeout.ms=300".to_owned());
-        let refusal = start(options(&home, &settings)).unwrap_err().message;
-        assert!(refusal.contains("could not register within"), "{refusal}");
+        let rejection = start(options(&home, &settings)).unwrap_err().message;
+        assert!(rejection.contains("could not register within"), "{rejection}");
         assert_eq!(std::fs::read(&segment).unwrap(), before);
     }
 }
@@ -121,7 +121,7 @@ fn a_directory_from_the_time_of_zookeeper_keeps_its_partitions() {
     std::fs::create_dir_all(data(dir.path(), "orders-0")).unwrap();
     let meta = "version=0\nbroker.id=1\ncluster.id=b3R0bGEtY29tcGF0LXRlcw\n";
     std::fs::write(data(dir.path(), "meta.properties"), meta).unwrap();
-    let refusal = start(Broker::options(dir.path(), &[])).unwrap_err().message;
-    assert!(refusal.contains("was written by a Kafka with ZooKeeper"), "{refusal}");
+    let rejection = start(Broker::options(dir.path(), &[])).unwrap_err().message;
+    assert!(rejection.contains("was written by a Kafka with ZooKeeper"), "{rejection}");
     assert!(data(dir.path(), "orders-0").exists());
 }

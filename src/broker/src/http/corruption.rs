@@ -5,7 +5,7 @@ use ottla_storage::log::LostOffsets;
 use std::sync::Arc;
 
 #[derive(Debug)]
-pub struct DamagedReplica {
+pub struct CorruptReplica {
     pub topic: Arc<str>,
     pub index: i32,
     pub lost: LostOffsets,
@@ -15,9 +15,9 @@ pub struct DamagedReplica {
 }
 
 /// Returns the replicas sorted by topic and partition.
-pub fn damaged_replicas(node: &Node) -> Vec<DamagedReplica> {
+pub fn corrupt_replicas(node: &Node) -> Vec<CorruptReplica> {
     let image = node.metadata.image_full();
-    let mut damaged = Vec::new();
+    let mut corrupt = Vec::new();
     for replica in node.replicas.all() {
         let view = replica.view();
         if view.log.lost.is_empty() {
@@ -27,8 +27,8 @@ pub fn damaged_replicas(node: &Node) -> Vec<DamagedReplica> {
         let is_repairing = node.lifecycle.with(|lifecycle| lifecycle.log_report(key).is_some_and(|it| it.is_repairing));
         let peer = image.partition(key.0, key.1).filter(|_| is_repairing).map(|partition| partition.leader);
         let lost = LostOffsets::clone(&view.log.lost);
-        damaged.push(DamagedReplica { topic: Arc::clone(&replica.topic), index: replica.index, lost, peer });
+        corrupt.push(CorruptReplica { topic: Arc::clone(&replica.topic), index: replica.index, lost, peer });
     }
-    damaged.sort_unstable_by(|a, b| (&a.topic, a.index).cmp(&(&b.topic, b.index)));
-    damaged
+    corrupt.sort_unstable_by(|a, b| (&a.topic, a.index).cmp(&(&b.topic, b.index)));
+    corrupt
 }

@@ -116,10 +116,10 @@ pub fn alter_client_quotas(
     error: ApiError,
 ) -> AlterClientQuotasResponse {
     use alter_client_quotas_response::{EntityData, EntryData};
-    let refused = EntryData::default().with_error_code(error.error.code()).with_error_message(default_message(&error));
+    let rejected = EntryData::default().with_error_code(error.error.code()).with_error_message(default_message(&error));
     let entries = request.entries.into_iter().map(|entry| {
         let parts = entry.entity.into_iter();
-        refused.clone().with_entity(
+        rejected.clone().with_entity(
             parts
                 .map(|it| EntityData::default().with_entity_type(it.entity_type).with_entity_name(it.entity_name))
                 .collect(),
