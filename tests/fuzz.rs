@@ -6,15 +6,15 @@
 //! different seed each time; a panic names its seed, and `OTTLA_FUZZ_SEED` repeats it. What comes over a socket is in
 //! `hostile`. Certificates and logins are fuzzed beside their private code, in the tests named `fuzz_…`.
 
-use crate::fixture::*;
+use crate::harness::fixture::*;
 use crate::hostile::samples::sample;
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_base::rng::Rng;
-use ottla_base::storage::{DiskStorage, SyncMode};
 use ottla_controller::raft::batches::{Payload, decode_batch};
 use ottla_controller::raft::quorum_state::QuorumState;
 use ottla_controller::raft::{checkpoint, entry_log};
+use ottla_disk::{DiskStorage, SyncMode};
 use ottla_metadata::changes::Changes;
 use ottla_metadata::image::MetadataImage;
 use ottla_protocol::audit::audit_request;
@@ -120,10 +120,8 @@ fn corrupt_batch(rng: &mut Rng, seeds: &[&[u8]]) -> Bytes {
 
 #[test]
 fn requests() {
-    let apis: Vec<(i16, i16)> = ottla_broker::server::registry::APIS
-        .iter()
-        .flat_map(|api| (api.min..=api.max).map(|version| (api.key, version)))
-        .collect();
+    let apis: Vec<(i16, i16)> =
+        ottla_broker::apis::APIS.iter().flat_map(|api| (api.min..=api.max).map(|version| (api.key, version))).collect();
     cases("requests", 4_000, |rng| {
         let (key, version) = apis[index(rng, apis.len())];
         let mut body = sample(key, version, rng.next_u64() % 16);

@@ -34,7 +34,7 @@ import java.util.stream.IntStream;
 
 /**
  * Kafka's assignors, called through the coordinator's own builder, assign random groups that change from round to round.
- * Arguments: file, cases of consumer groups, seed, cases of share groups. Prints how often each kind of case came up. tests/assignors.rs reads the file.
+ * Arguments: file, cases of consumer groups, seed, cases of share groups. Prints how often each kind of case came up. tests/node/assignors.rs reads the file.
  *
  * Results depend on the order of hash maps, and so on the order in which they were filled. Here that is the sorted one.
  */

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from . import cache, jdk, summary
 
-TEST = "security::oracle::our_authorizer_decides_as_kafkas"
+TEST = "node::security::oracle::our_authorizer_decides_as_kafkas"
 
 
 def generate(file: Path, cases: int, seed: int) -> dict[tuple[str, str], int]:

@@ -9,11 +9,11 @@ from . import cache, jdk, summary
 
 # Java class: (Rust test, kinds of cases that have to come up).
 ORACLES = {
-    "AssignorOracle": ("assignors::our_assignors_assign_as_kafkas", (
+    "AssignorOracle": ("node::assignors::our_assignors_assign_as_kafkas", (
         "uniform, homogeneous", "uniform, heterogeneous", "range, homogeneous", "range, heterogeneous", "over 100 members", "static members",
         "names and a pattern", "a missing topic", "earlier targets", "earlier targets of a deleted topic",
         "simple, homogeneous", "simple, heterogeneous", "partitions that are not initialized", "more members than partitions")),
-    "TaskOracle": ("assignors::our_task_assignor_assigns_as_kafkas", ("standbys", "threads", "over 100 threads", "reported state", "earlier tasks")),
+    "TaskOracle": ("node::assignors::our_task_assignor_assigns_as_kafkas", ("standbys", "threads", "over 100 threads", "reported state", "earlier tasks")),
 }
 # In about one share group of 100,000 a bucket of one of Java's hash sets becomes a tree. Its order is not imitated, and another member gets a partition.
 SHARE_CASES_MAX = 10_000

@@ -39,7 +39,7 @@ public final class TopicSettings {
             //!
             //! Each row starts with the first and the last release that it applies to.
 
-            use crate::config::def::{Default, Number, Type, Validator};
+            use crate::def::{Default, Number, Type, Validator};
 
             type Rows<T> = &'static [((u8, u8), (u8, u8), T)];
             """);

@@ -1,4 +1,4 @@
-"""Writes src/tools/src/dump_log/generated: the schemas of records as tables, which kafka-dump-log walks to print JSON."""
+"""Writes src/kafka-tools/src/dump_log/generated: the schemas of records as tables, which kafka-dump-log walks to print JSON."""
 
 from collections.abc import Iterable
 

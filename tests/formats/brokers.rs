@@ -7,23 +7,23 @@
 
 use super::peer::{TOPIC_ID, bytes_of, recorded};
 use super::{KEPT, NODES, TIME, schemas};
-use crate::client::Client;
-use crate::fixture::*;
+use crate::harness::client::Client;
+use crate::harness::fixture::*;
 use bytes::Bytes;
 use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
 use kafka_protocol::messages::{BrokerId, FetchResponse};
 use kafka_protocol::protocol::Encodable;
-use ottla_base::strict::Strictness;
 use ottla_broker::boot::Options;
-use ottla_broker::client::fetched;
-use ottla_broker::node::observer::{ClientConnection, ClientConnections};
-use ottla_broker::server::handlers::observations::{self, Part};
-use ottla_broker::server::handlers::seeded_batches::Chunk;
+use ottla_config::strict::Strictness;
 use ottla_protocol::api::PEER;
 use ottla_protocol::lost_offsets::{LostOffsetsRequest, LostOffsetsResponse};
 use ottla_registry::call::{Call, Reply, Sender};
 use ottla_registry::request::SEED_METHOD;
 use ottla_registry::strict;
+use ottla_server::handlers::observations::{self, Part};
+use ottla_server::handlers::seeded_batches::Chunk;
+use ottla_server::peers::fetched;
+use ottla_server::testing::state::observer::{ClientConnection, ClientConnections};
 use serde_json::{Value, json};
 
 const OWN_TAG: i32 = 0x4f74;

@@ -4,8 +4,8 @@
 //! `ids.json` beside the data has the ids that the release gave out before its reset.
 
 use super::{KEPT, Released, TIME, all, commit, committed, config, schemas, secured, set_config};
-use crate::client::Client;
-use crate::fixture::*;
+use crate::harness::client::Client;
+use crate::harness::fixture::*;
 use ottla_broker::boot::Options;
 use ottla_protocol::messages::{
     EndTxnRequest, FindCoordinatorRequest, InitProducerIdRequest, ProducerId, TransactionalId,

@@ -3,8 +3,8 @@
 //! Users keep such seeds in version control, so later builds must load the same offsets, schema ids and group positions.
 
 use super::{Released, committed, config, has_format_5, has_format_6, options_with_registry, schemas, unpack_all};
-use crate::client::Client;
-use crate::fixture::*;
+use crate::harness::client::Client;
+use crate::harness::fixture::*;
 use ottla_broker::boot::{Options, validate_declared};
 use ottla_record::batch::{BatchError, batches, for_each_record};
 use serde_json::json;

@@ -4,8 +4,8 @@
 //! Segments are removed together with their indexes, so the manifest is the only evidence of a loss.
 
 use super::{KEPT, Released, TIME, all};
-use crate::client::Client;
-use crate::fixture::*;
+use crate::harness::client::Client;
+use crate::harness::fixture::*;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 

@@ -6,9 +6,9 @@
 use super::corrupt::MANIFEST;
 use super::recovery::{disk, open_log};
 use super::{KEPT, NODES, Released, TIME, all, has_format_6, set_config, unpack_all};
-use crate::client::Client;
-use crate::fixture::*;
-use crate::followers::{reassign, replicated_on};
+use crate::harness::client::Client;
+use crate::harness::fixture::*;
+use crate::node::followers::{reassign, replicated_on};
 use ottla_controller::raft::inspection::Inspection;
 use ottla_storage::log::{CompactionReport, DeletedPrefix, OffsetAndEpoch, OpenParams};
 use std::fs;

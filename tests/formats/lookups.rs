@@ -5,7 +5,7 @@
 
 use super::schemas::{URL_FILE, ok};
 use super::{Released, call, options_with_registry, start_three_times, unpack};
-use crate::fixture::wait_for;
+use crate::harness::fixture::wait_for;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;

@@ -1,17 +1,17 @@
 //! Ottla's own marker files for the next startup. A release leaves one only if it ends at the right moment, or only in
 //! a pod of Strimzi or on a broker without a controller, so no archive has them.
 
-use crate::fixture::*;
-use crate::strimzi::{METADATA, Place};
+use crate::harness::fixture::*;
+use crate::node::strimzi::{METADATA, Place};
 use bytes::Bytes;
 use ottla_base::clock::Now;
-use ottla_base::storage::{DiskStorage, SyncMode};
 use ottla_broker::boot::Options;
 use ottla_controller::raft::inheritance;
 use ottla_controller::raft::metadata_log::MetadataLogConfig;
 use ottla_controller::raft::observer::Observer;
 use ottla_controller::raft::quorum_state::{self, QuorumState};
 use ottla_controller::raft::wire::PeerSnapshot;
+use ottla_disk::{DiskStorage, SyncMode};
 use ottla_storage::log::{OffsetAndEpoch, moving};
 use ottla_storage::log_dirs::checkpoints;
 use ottla_storage::log_manager::RecreatedLogs;

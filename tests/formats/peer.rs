@@ -3,15 +3,11 @@
 //! The names of Rust's fields and variants are part of these bytes. `peer.txt` has a line for each message: a name, and the bytes in
 //! hexadecimal. `OTTLA_REGENERATE=1 cargo test -p ottla-tests formats::peer` appends the lines of new samples, and changes no other.
 
-use crate::fixture::{Broker, find_coordinator};
+use crate::harness::fixture::{Broker, find_coordinator};
 use bytes::{BufMut, Bytes, BytesMut};
 use ottla_base::errors::ApiError;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::Uuid;
-use ottla_broker::controller::envelope;
-use ottla_broker::controller::peers::FromPeer;
-use ottla_broker::coordinator::VERIFIER_CLIENT_ID;
-use ottla_broker::server::handlers::delegated;
 use ottla_controller::raft::checkpoint::SnapshotId;
 use ottla_controller::raft::snapshot;
 use ottla_controller::raft::voters::Voter;
@@ -29,6 +25,10 @@ use ottla_protocol::audit::Side;
 use ottla_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use ottla_protocol::own_tag;
 use ottla_registry::call::{Call, Reply, Sender};
+use ottla_server::handlers::delegated;
+use ottla_server::quorum::envelope;
+use ottla_server::quorum::peers::FromPeer;
+use ottla_server::shards::VERIFIER_CLIENT_ID;
 use raft::eraftpb::{Entry, EntryType};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -4,10 +4,10 @@
 
 use super::corrupt::MANIFEST;
 use super::{Released, has_format_5, unpack_all};
-use crate::client::Client;
-use crate::fixture::{data, wait_for};
+use crate::harness::client::Client;
+use crate::harness::fixture::{data, wait_for};
 use ottla_base::clock::Now;
-use ottla_base::storage::{DiskStorage, SyncMode};
+use ottla_disk::{DiskStorage, SyncMode};
 use ottla_storage::log::{Log, LogConfig, OpenParams};
 use ottla_storage::log_dirs::checkpoints::{self, CheckpointError};
 use std::fs;

@@ -5,9 +5,9 @@
 
 use super::peer::{TOPIC_ID, bytes_of, recorded};
 use super::{all, set_config};
-use crate::client::Client;
-use crate::fixture::*;
-use crate::followers::{Asked, Follower, leader, reassign, replicated_on};
+use crate::harness::client::Client;
+use crate::harness::fixture::*;
+use crate::node::followers::{Asked, Follower, leader, reassign, replicated_on};
 use bytes::{BufMut, Bytes};
 use kafka_protocol::messages::fetch_request::{FetchPartition, ReplicaState};
 use kafka_protocol::messages::fetch_response::PartitionData;

@@ -4,7 +4,7 @@
 //! `answers.json` beside the data has what the release answered. Records name their schema by id or GUID, so these and the
 //! schemas' texts must never change.
 
-use crate::fixture::wait_for;
+use crate::harness::fixture::wait_for;
 use serde_json::{Map, Value, json};
 use std::path::Path;
 

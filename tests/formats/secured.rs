@@ -1,10 +1,10 @@
 //! The directory of a node with logins: ACLs, a delegation token, transactions, and a group of each kind with its member.
 
 use super::{KEPT, TIME, committed};
-use crate::client::Client;
-use crate::fixture::*;
-use crate::groups::join_request;
-use crate::security::{self, acl, connect_at, log_in};
+use crate::harness::client::Client;
+use crate::harness::fixture::*;
+use crate::node::groups::join_request;
+use crate::node::security::{self, acl, connect_at, log_in};
 use base64::Engine;
 use bytes::Bytes;
 use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;

@@ -2,12 +2,12 @@
 //! Kafka accepts, and the choice of `rpk cluster config set auto_create_topics_enabled`.
 
 use super::{KEPT, Released, TIME, all, config, has_format_6, set_config, start_three_times, unpack_all};
-use crate::client::Client;
-use crate::fixture::*;
+use crate::harness::client::Client;
+use crate::harness::fixture::*;
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use ottla_broker::boot::Options;
-use ottla_broker::node::as_version;
+use ottla_server::testing::state::as_version;
 use std::path::Path;
 
 const TOPIC: i8 = 2;

@@ -2,9 +2,9 @@
 //! the store has, an advanced log start offset, and a deleted topic.
 
 use super::{KEPT, TIME, delete_records};
-use crate::client::Client;
-use crate::fixture::*;
-use crate::transactions::{ABORT, COMMIT, LONG_BACKOFF, Producer};
+use crate::harness::client::Client;
+use crate::harness::fixture::*;
+use crate::node::transactions::{ABORT, COMMIT, LONG_BACKOFF, Producer};
 use std::net::SocketAddr;
 use std::path::Path;
 

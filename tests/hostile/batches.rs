@@ -3,8 +3,8 @@
 
 use super::child::Node;
 use super::size;
-use crate::client::Client;
-use crate::fixture::*;
+use crate::harness::client::Client;
+use crate::harness::fixture::*;
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::ProduceRequest;
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;

@@ -4,8 +4,8 @@
 //! counted by a hook, and fails the test.
 
 use super::{connect, is_closed, probe, receive};
-use crate::client::{Client, frame};
-use crate::fixture::*;
+use crate::harness::client::{Client, frame};
+use crate::harness::fixture::*;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::{
@@ -13,11 +13,11 @@ use kafka_protocol::messages::{
     JoinGroupRequest, ListTransactionsRequest, ProduceRequest, ProduceResponse, SyncGroupRequest, join_group_request,
 };
 use kafka_protocol::protocol::{Decodable, Encodable};
-use ottla_broker::limits::budget::Reservation;
-use ottla_broker::node::Node;
-use ottla_broker::node::memory::budgets;
-use ottla_broker::replica::Replica;
 use ottla_record::compression::Compression;
+use ottla_server::limits::budget::Reservation;
+use ottla_server::node::Node;
+use ottla_server::node::memory::budgets;
+use ottla_server::replica::Replica;
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};

@@ -3,12 +3,12 @@
 //! There are so many that a node which waited for each in turn would outlast the timeout of a test's socket.
 
 use super::connect;
-use crate::client::frame;
-use crate::clock::{NEVER_IDLE, with_clock};
-use crate::fixture::*;
+use crate::harness::client::frame;
+use crate::harness::fixture::*;
+use crate::node::clock::{NEVER_IDLE, with_clock};
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::Encodable;
-use ottla_broker::time::MovableClock;
+use ottla_net::time::MovableClock;
 use ottla_security::{JavaOptions, Keys, tls};
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;

@@ -3,8 +3,8 @@
 use super::child::Node;
 use super::samples::arrays;
 use super::{Attacker, Outcome, connect, is_closed, receive, size};
-use crate::client::frame;
-use crate::fixture::*;
+use crate::harness::client::frame;
+use crate::harness::fixture::*;
 use bytes::{BufMut, BytesMut};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -12,7 +12,7 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, Encodable};
-use ottla_broker::server::registry::APIS;
+use ottla_broker::apis::APIS;
 use ottla_protocol::api::Listener;
 use ottla_protocol::audit::{LengthKind, audit_request};
 use std::io::{Read, Write};
@@ -315,7 +315,7 @@ fn a_hundred_thousand_partitions_in_one_request() {
     // Fetch sessions may use as much memory as the request budget, in addition to it.
     node.peak_max_kib = size(292, 372) * 1024;
     let mut attacker = Attacker::new(node.address);
-    let mut client = crate::client::Client::connect(node.address);
+    let mut client = crate::harness::client::Client::connect(node.address);
     create(&mut client, "t", 1, &[]);
     let mut ask = |node: &mut Node, what: &str, key: i16, version: i16, body: &[u8]| {
         let started = Instant::now();
@@ -390,7 +390,7 @@ fn a_hundred_thousand_partitions_in_one_request() {
 #[test]
 fn a_response_stays_within_the_nodes_memory_limit() {
     let mut node = Node::start(&[]);
-    let mut client = crate::client::Client::connect(node.address);
+    let mut client = crate::harness::client::Client::connect(node.address);
     let resource = describe_configs_request::DescribeConfigsResource::default()
         .with_resource_type(4)
         .with_resource_name(s("1"))
@@ -430,7 +430,7 @@ fn a_response_stays_within_the_nodes_memory_limit() {
 #[test]
 fn odd_topic_names_are_rejected_by_name() {
     let mut node = Node::start(&[]);
-    let mut client = crate::client::Client::connect(node.address);
+    let mut client = crate::harness::client::Client::connect(node.address);
     let long = "a".repeat(249);
     let too_long = "a".repeat(250);
     let longest = "a".repeat(32_000);

@@ -1,8 +1,8 @@
 //! Connections that never complete authentication.
 
 use super::child::Node;
-use crate::client::Client;
-use crate::security::{PLAIN_USERS, authenticate, handshake};
+use crate::harness::client::Client;
+use crate::node::security::{PLAIN_USERS, authenticate, handshake};
 use kafka_protocol::messages::MetadataRequest;
 use ottla_security::{JavaOptions, Keys, tls};
 use ottla_seed_runner::size;
@@ -72,7 +72,7 @@ fn ten_thousand_unfinished_handshakes_take_bounded_memory_and_keep_nobody_out() 
     assert_eq!(authenticate(&mut client, "\0alice\0alice").error_code, 0);
     assert_eq!(client.call(&MetadataRequest::default(), 12).brokers.len(), 1);
     let mut stream = rustls::StreamOwned::new(session(), TcpStream::connect(secured).unwrap());
-    stream.write_all(&crate::client::frame(18, 0, 7, &[])).unwrap();
+    stream.write_all(&crate::harness::client::frame(18, 0, 7, &[])).unwrap();
     let mut head = [0; 10];
     stream.read_exact(&mut head).unwrap();
     assert_eq!(head[4..], [0, 0, 0, 7, 0, 0]);

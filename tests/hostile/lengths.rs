@@ -7,12 +7,13 @@
 use super::child::Node;
 use super::samples::sample;
 use super::{Attacker, Outcome, size};
-use crate::fixture::Broker;
+use crate::harness::fixture::Broker;
 use ottla_base::rng::Rng;
-use ottla_broker::server::registry::{APIS, Api};
+use ottla_broker::apis::APIS;
 use ottla_protocol::api::Listener;
 use ottla_protocol::audit::{LengthField, LengthKind, audit_request, length_fields};
 use ottla_seed_runner::is_full_size;
+use ottla_server::request::context::Api;
 
 /// Encodings of hostile values for a field; `remaining` bytes follow it.
 fn lies(field: &LengthField, remaining: usize) -> Vec<Vec<u8>> {
@@ -151,7 +152,7 @@ fn a_truncated_body_closes_the_connection_and_trailing_bytes_are_ignored() {
 fn invalid_lengths_in_headers_do_no_harm() {
     let mut node = Node::start(&[]);
     let mut attacker = Attacker::new(node.address);
-    let probe = crate::client::frame(18, 0, 2, &[]);
+    let probe = crate::harness::client::frame(18, 0, 2, &[]);
     let mut ask = |header: &[u8], body: &[u8]| {
         let len = (header.len() + body.len()) as i32;
         let bytes = [&len.to_be_bytes()[..], header, body, &probe].concat();

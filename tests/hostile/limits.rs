@@ -2,8 +2,8 @@
 
 use super::child::Node;
 use super::{connect, is_closed, receive};
-use crate::client::frame;
-use crate::fixture::*;
+use crate::harness::client::frame;
+use crate::harness::fixture::*;
 use bytes::BytesMut;
 use kafka_protocol::protocol::Encodable;
 use std::io::{Read, Write};
@@ -71,7 +71,7 @@ fn above_max_connections_per_ip_the_next_is_closed() {
 #[test]
 fn a_connection_that_moves_no_byte_is_closed_whatever_it_waits_for() {
     let mut node = Node::start(&["connections.max.idle.ms=3000"]);
-    let mut client = crate::client::Client::connect(node.address);
+    let mut client = crate::harness::client::Client::connect(node.address);
     create(&mut client, "t", 1, &[]);
     let value = "x".repeat(1 << 20).into_bytes();
     for _ in 0..20 {

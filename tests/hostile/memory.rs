@@ -2,8 +2,8 @@
 
 use super::child::Node;
 use super::{connect, receive};
-use crate::client::frame;
-use crate::fixture::wait_for;
+use crate::harness::client::frame;
+use crate::harness::fixture::wait_for;
 use bytes::BufMut;
 use std::io::Write;
 
@@ -34,6 +34,6 @@ fn the_memory_of_a_burst_returns_while_its_clients_stay_connected() {
         assert!(receive(client).is_some());
     }
     // Each worker keeps some memory of its own.
-    let allowed = before + 20 + 2 * ottla_broker::limits::cores() as u64;
+    let allowed = before + 20 + 2 * ottla_server::limits::cores() as u64;
     wait_for("the memory to return", || anonymous_mib() < allowed);
 }

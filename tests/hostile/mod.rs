@@ -22,7 +22,7 @@ mod memory;
 pub mod samples;
 mod work;
 
-use crate::client::frame;
+use crate::harness::client::frame;
 use bytes::Bytes;
 use ottla_seed_runner::size;
 use std::io::{self, Read, Write};

@@ -92,7 +92,7 @@ fn try_complete(key: i16, version: i16, body: &mut Vec<u8>) -> bool {
 #[test]
 fn samples_fill_most_lengths() {
     let (mut lengths, mut filled) = (0, 0);
-    for api in ottla_broker::server::registry::APIS {
+    for api in ottla_broker::apis::APIS {
         for version in api.min..=api.max {
             let body = sample(api.key, version, 1);
             for field in length_fields(api.key, version, &body).unwrap() {

@@ -6,7 +6,7 @@ use super::node::{self, LOG_DIR, OTHER_ID, Wait};
 use super::world::{Tp, World};
 use super::{Run, Stop, ensure};
 use bytes::{Bytes, BytesMut};
-use ottla_base::storage::{OpenMode, Storage};
+use ottla_disk::{OpenMode, Storage};
 use ottla_record::batch::BatchBuilder;
 use ottla_replication::partition::{FollowerFetch, ReadBound};
 use ottla_storage::log::{EpochCache, Log, LogError, OpenParams};

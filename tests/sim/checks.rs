@@ -4,7 +4,7 @@ use super::model::read_batches;
 use super::node;
 use super::world::{Tp, World};
 use super::{Run, Stop, ensure};
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use ottla_storage::log::offset_of_name;
 
 impl World {

@@ -9,7 +9,7 @@ use super::{Run, Stop, ensure};
 use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_base::rng::Rng;
-use ottla_base::storage::{DirEntry, File, OpenMode, SimStorage, Storage};
+use ottla_disk::{DirEntry, File, OpenMode, SimStorage, Storage};
 use ottla_record::batch::{BatchBuilder, BatchHeader};
 use ottla_record::compression::{Compression, CompressionType};
 use ottla_seed_runner::{Seeds, find_bugs};

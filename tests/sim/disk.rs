@@ -2,8 +2,8 @@
 //! bugs.
 
 use super::bugs::Bug;
-use ottla_base::storage::sim::SimStorage;
-use ottla_base::storage::{DirEntry, File, OpenMode, Storage};
+use ottla_disk::sim::SimStorage;
+use ottla_disk::{DirEntry, File, OpenMode, Storage};
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

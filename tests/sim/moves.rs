@@ -10,7 +10,7 @@ use super::model::{Batch, read_batches, read_error};
 use super::{Run, Stop, ensure};
 use ottla_base::clock::Now;
 use ottla_base::rng::Rng;
-use ottla_base::storage::{SimStorage, Storage};
+use ottla_disk::{SimStorage, Storage};
 use ottla_record::batch::{BatchBuilder, BatchHeader};
 use ottla_seed_runner::{Seeds, find_bugs};
 use ottla_storage::log::cleaner::{Candidate, CleanerConfig};

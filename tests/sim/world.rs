@@ -12,7 +12,7 @@ use super::{Run, Stop, ensure};
 use ottla_base::clock::Now;
 use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, Uuid, uuid_to_text};
 use ottla_base::rng::Rng;
-use ottla_base::storage::{OpenMode, SimStorage, Storage};
+use ottla_disk::{OpenMode, SimStorage, Storage};
 use ottla_replication::partition::{AppendResult, Partition, PartitionAppend};
 use ottla_storage::log::{FlushRequest, LogConfig, LogEffect, file_name};
 use ottla_storage::log_dirs::checkpoints;

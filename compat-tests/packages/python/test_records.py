@@ -1,4 +1,4 @@
-"""`records` and `produce`. The broker's rules have their own tests in tests/controls/records.rs."""
+"""`records` and `produce`. The broker's rules have their own tests in tests/node/controls/records.rs."""
 
 import json
 from concurrent.futures import ThreadPoolExecutor

@@ -2,7 +2,6 @@
 
 pub use uuid::Uuid;
 
-use crate::java::string_hash;
 use crate::rng::Rng;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -70,14 +69,6 @@ pub fn random_uuid(rng: &mut Rng) -> Uuid {
     }
 }
 
-/// `Utils.abs(key.hashCode()) % partitions`: where a group or transactional id lives.
-///
-/// Precondition: `partitions > 0`.
-pub fn coordinator_partition(key: &str, partitions: i32) -> i32 {
-    // Utils.abs maps MIN_VALUE to 0.
-    string_hash(key).checked_abs().unwrap_or(0) % partitions
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -88,11 +79,6 @@ mod tests {
         assert_eq!(uuid_from_text("AAAAAAAAAAAAAAAAAAAAAQ"), Some(METADATA_TOPIC_ID));
         assert_eq!(uuid_from_text("AAAAAAAAAAAAAAAAAAAAAQ=="), Some(METADATA_TOPIC_ID));
         assert_eq!(uuid_from_text("short"), None);
-    }
-
-    #[test]
-    fn a_key_with_the_least_hash_lives_in_partition_0() {
-        assert_eq!(coordinator_partition("polygenelubricants", 50), 0);
     }
 
     #[test]

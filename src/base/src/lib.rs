@@ -1,25 +1,20 @@
-//! The foundation of the other crates: plain types and the interfaces to the outside world.
+//! The foundation of the other crates: plain types, and the interfaces to time and randomness.
 //!
-//! Modules in reading order: [`ids`], [`clock`], [`rng`], [`wire`], [`scram`], [`storage`], [`sync`], [`java`], [`json`], [`pattern`],
-//! `strict`, `typed_time`, `work_memory`, [`config`].
+//! Modules in reading order: [`ids`], [`clock`], [`rng`], [`errors`], [`wire`], [`scram`], [`invariant`], [`sync`],
+//! [`work_memory`], and the small [`dir_kind`], [`json`], [`typed_time`] and [`words`].
 //! Runs on whatever thread calls it. Its only state is the budget of `work_memory`.
 //!
 //! Invariant: nothing here reads the system's clock or draws randomness except the two functions that
 //! say so ([`clock::SystemClock`], [`rng::Rng::from_entropy`]); only a composition root calls them.
 
 pub mod clock;
-pub mod config;
 pub mod dir_kind;
 pub mod errors;
 pub mod ids;
 pub mod invariant;
-pub mod java;
 pub mod json;
-pub mod pattern;
 pub mod rng;
 pub mod scram;
-pub mod storage;
-pub mod strict;
 pub mod sync;
 pub mod typed_time;
 pub mod wire;

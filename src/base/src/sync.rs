@@ -1,4 +1,4 @@
-//! Mutexes whose use a test can count, to show that independent requests share none (`tests/locks.rs`).
+//! Mutexes whose use a test can count, to show that independent requests share none (`tests/node/locks.rs`).
 //!
 //! Only a build with debug assertions counts. In a release build these are plain mutexes.
 

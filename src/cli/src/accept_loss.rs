@@ -1,8 +1,8 @@
-//! The options of `ottla accept-loss`. The command is in [`ottla_tools::accept_loss`].
+//! The options of `ottla accept-loss`. The command is in [`ottla_commands::accept_loss`].
 
 use crate::help;
 use clap::{Args, value_parser};
-use ottla_tools::accept_loss::{self, Options};
+use ottla_commands::accept_loss::{self, Options};
 use std::process::ExitCode;
 
 /// Clap does not wrap the usage line.

@@ -1,8 +1,8 @@
-//! The options of `ottla balance`. The command is in [`ottla_tools::balance`].
+//! The options of `ottla balance`. The command is in [`ottla_commands::balance`].
 
 use crate::help;
 use clap::{Args, value_parser};
-use ottla_tools::balance::{self, Options, Policy};
+use ottla_commands::balance::{self, Options, Policy};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;

@@ -1,9 +1,9 @@
-//! The options of `ottla copy`. The command is in [`ottla_tools::copy`].
+//! The options of `ottla copy`. The command is in [`ottla_commands::copy`].
 
 use crate::help;
 use clap::error::ErrorKind;
 use clap::{ArgGroup, Args, value_parser};
-use ottla_tools::copy::{self, Options, Since, Slice, TopicPattern};
+use ottla_commands::copy::{self, Options, Since, Slice, TopicPattern};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -186,7 +186,7 @@ fn rate(text: &str) -> Result<u64, &'static str> {
 #[cfg(test)]
 mod tests {
     use ottla_broker::seed;
-    use ottla_tools::copy::limits;
+    use ottla_commands::copy::limits;
 
     #[test]
     fn a_copy_has_the_limits_of_the_seed_loader() {

@@ -1,11 +1,11 @@
-//! The options of `ottla doctor`. The command is in [`ottla_tools::doctor`].
+//! The options of `ottla doctor`. The command is in [`ottla_commands::doctor`].
 
 use crate::environment::BOOTSTRAP_SERVERS_VARIABLE;
 use crate::help::{self, USAGE_ERROR};
 use clap::{Args, ValueEnum, value_parser};
-use ottla_base::config::secrets::shown_address;
-use ottla_tools::doctor::{self, AdminUrl, Failure, Format, Options};
-use ottla_tools::{errln, properties};
+use ottla_commands::doctor::{self, AdminUrl, Failure, Format, Options};
+use ottla_config::secrets::shown_address;
+use ottla_kafka_tools::{errln, properties};
 use std::process::ExitCode;
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! The environment variables that several commands read.
 
-use ottla_base::config::layers::parse_switch;
+use ottla_config::layers::parse_switch;
 pub use ottla_os::environment::variables;
 use std::path::PathBuf;
 

@@ -1,12 +1,12 @@
 //! Writes log lines to standard output in Kafka's layout, `[%d] %p %m (%c)%n`. Test harnesses wait for some of them.
 //!
-//! Logging never blocks, because a dedicated thread does the writing (`ottla_broker::telemetry::lines`).
+//! Logging never blocks, because a dedicated thread does the writing (`ottla_server::telemetry::lines`).
 //!
 //! Levels come from `OTTLA_LOG` (`warn`, `info,kafka.server=debug`), and default to info. Altering the broker loggers
-//! changes them at runtime. Loggers have Kafka's names (`ottla_broker::telemetry::loggers`).
+//! changes them at runtime. Loggers have Kafka's names (`ottla_server::telemetry::loggers`).
 
-use ottla_broker::telemetry::lines::{LINES, LineWriter};
-use ottla_broker::telemetry::loggers::{self, PROCESS};
+use ottla_server::telemetry::lines::{LINES, LineWriter};
+use ottla_server::telemetry::loggers::{self, PROCESS};
 use std::fmt;
 use std::io;
 use std::sync::mpsc;
@@ -177,8 +177,8 @@ mod tests {
         let logger = "kafka.server.KafkaConfig";
         let alter = |changes: &[(&str, i8, Option<&str>)]| PROCESS.alter(changes, false).unwrap();
         let said = || {
-            tracing::debug!(target: "ottla_base::config", "in detail");
-            tracing::info!(target: "ottla_base::config", "in short");
+            tracing::debug!(target: "ottla_config", "in detail");
+            tracing::info!(target: "ottla_config", "in short");
             let text = String::from_utf8(std::mem::take(&mut *lines.0.lock().unwrap())).unwrap();
             let words = |line: &str| line.split("] ").nth(1).unwrap_or_default().to_owned();
             text.lines().map(words).collect::<Vec<_>>()

@@ -9,8 +9,8 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use ottla_broker::boot::Options;
 use ottla_broker::http::schema_registry;
-use ottla_broker::node::as_version;
 use ottla_chaos::Settings;
+use ottla_server::testing::state::as_version;
 
 const AS_VERSION_VARIABLE: &str = "OTTLA_AS_VERSION";
 

@@ -85,7 +85,7 @@ fn hide_logins(error: &mut clap::Error) {
         if let Some(ContextValue::String(text)) = error.get(kind)
             && text.rsplit_once('@').is_some_and(|(login, _)| login.contains(':'))
         {
-            let shown = ottla_base::config::secrets::shown_address(text);
+            let shown = ottla_config::secrets::shown_address(text);
             error.insert(kind, ContextValue::String(shown));
         }
     }

@@ -2,13 +2,13 @@
 
 use crate::help;
 use clap::Args;
-use ottla_base::config::layers::parse_switch;
-use ottla_base::config::properties;
-use ottla_base::strict::{self, Strictness};
 use ottla_broker::boot::{Signals, write_ready_file};
 use ottla_broker::http;
 use ottla_broker::http::schema_registry::front;
-use ottla_broker::telemetry::lines::LINES;
+use ottla_config::layers::parse_switch;
+use ottla_config::properties;
+use ottla_config::strict::{self, Strictness};
+use ottla_server::telemetry::lines::LINES;
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;

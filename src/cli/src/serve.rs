@@ -7,8 +7,8 @@ use crate::node_flags::NodeFlags;
 use crate::{chaos_flags, help, logging, schema_registry};
 use clap::Args;
 use ottla_broker::boot::{Options, StartError, run_command};
-use ottla_broker::telemetry::lines::LINES;
 use ottla_os::output::{has_reader_gone, is_one_place};
+use ottla_server::telemetry::lines::LINES;
 use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 

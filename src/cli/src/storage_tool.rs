@@ -2,18 +2,18 @@
 //! `version-mapping`, `feature-dependencies` and `random-uuid`. `ottla_controller::storage_tool` implements them.
 
 use ottla_base::clock::{Clock, SystemClock};
-use ottla_base::config::{BrokerConfig, VOLUME_VARIABLE, keys};
 use ottla_base::ids::{random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
-use ottla_base::storage::{DiskStorage, SyncMode};
 use ottla_broker::boot::Options;
+use ottla_config::{BrokerConfig, VOLUME_VARIABLE, keys};
 use ottla_controller::storage_tool::voters::DynamicVoters;
 use ottla_controller::storage_tool::{Formatter, Rejected, features, info};
+use ottla_disk::{DiskStorage, SyncMode};
+use ottla_kafka_tools::argparse::{self, Given, Stop};
+use ottla_kafka_tools::failure::exit_code;
+use ottla_kafka_tools::generated::STORAGE;
 use ottla_metadata::MetadataVersion;
 use ottla_storage::log_dirs::MetaPropertiesEnsemble;
-use ottla_tools::argparse::{self, Given, Stop};
-use ottla_tools::failure::exit_code;
-use ottla_tools::generated::STORAGE;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

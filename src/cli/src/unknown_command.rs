@@ -35,7 +35,7 @@ impl UnknownCommand {
 
     /// Returns whether the word has the tools' prefix, or is a tool's name without it.
     pub fn is_tool(&self) -> bool {
-        self.word.starts_with(TOOL_PREFIX) || ottla_tools::names().any(|name| without_prefix(name) == self.word)
+        self.word.starts_with(TOOL_PREFIX) || ottla_kafka_tools::names().any(|name| without_prefix(name) == self.word)
     }
 
     /// Returns the most similar command or tool, unless more than a third of the letters differ and the word is not an

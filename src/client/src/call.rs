@@ -6,12 +6,13 @@
 
 use crate::cluster::metadata_request;
 use crate::connection::left_until;
-use crate::messages::{ApiVersionsResponse, MetadataResponse};
 use crate::session::{ALL_VERSIONS, RESPONSE_BYTES_MAX, Session, Versions, decode, encode};
-use crate::{Client, Config, Error, Node, Request, Result, To, codes};
+use crate::{Client, Config, Error, Node, Request, Result, To};
 use bytes::{Bytes, BytesMut};
+use ottla_base::errors::codes;
 use ottla_net::time::{self, Instant};
 use ottla_protocol::api::PEER;
+use ottla_protocol::messages::{ApiVersionsResponse, MetadataResponse};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;

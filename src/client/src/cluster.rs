@@ -6,11 +6,12 @@
 //! Calls can therefore run concurrently, and any of them can be cancelled.
 
 use crate::connection::left_until;
-use crate::messages::metadata_request::MetadataRequestTopic;
-use crate::messages::{DescribeClusterRequest, FindCoordinatorRequest, MetadataRequest, MetadataResponse};
 use crate::session::{ALL_VERSIONS, Session};
-use crate::{Backoff, Config, Error, Request, Result, codes, names, text};
+use crate::{Backoff, Config, Error, Request, Result, names, text};
+use ottla_base::errors::codes;
 use ottla_net::time::Instant;
+use ottla_protocol::messages::metadata_request::MetadataRequestTopic;
+use ottla_protocol::messages::{DescribeClusterRequest, FindCoordinatorRequest, MetadataRequest, MetadataResponse};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;

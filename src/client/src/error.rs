@@ -1,9 +1,9 @@
 //! Errors, modelled on the exceptions of Java's clients. The tools print their classes and messages, and scripts match
 //! on them.
 
-use crate::codes;
-use ottla_base::config::ConfigError;
 use ottla_base::errors::KafkaError;
+use ottla_base::errors::codes;
+use ottla_config::ConfigError;
 use std::{fmt, io};
 
 pub type Result<T> = std::result::Result<T, Error>;

@@ -2,9 +2,10 @@
 
 use crate::call::MissingTopics;
 use crate::error::name_of;
-use crate::messages::MetadataResponse;
-use crate::{Backoff, Client, Error, Result, To, TopicPartition, codes};
+use crate::{Backoff, Client, Error, Result, To, TopicPartition};
+use ottla_base::errors::codes;
 use ottla_net::time::{self, Instant};
+use ottla_protocol::messages::MetadataResponse;
 use std::collections::BTreeMap;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,7 +4,8 @@
 
 use crate::call::{MissingTopics, timed_out};
 use crate::layout::Layout;
-use crate::{Backoff, Call, Client, Error, Result, To, TopicPartition, codes};
+use crate::{Backoff, Call, Client, Error, Result, To, TopicPartition};
+use ottla_base::errors::codes;
 use ottla_net::time::Instant;
 use std::collections::BTreeMap;
 

@@ -12,7 +12,6 @@
 pub mod admin;
 mod call;
 mod cluster;
-pub mod config;
 pub mod connection;
 pub mod consumer;
 pub mod error;
@@ -24,21 +23,20 @@ mod offsets;
 mod partition;
 pub mod producer;
 mod session;
+pub mod settings;
 #[cfg(test)]
 mod tests;
 
 pub use call::{Backoff, Call};
 pub use cluster::{Client, Node, To};
-pub use config::{Config, Properties};
 pub use error::{Error, Result};
 pub use kafka_protocol::protocol::{Request, StrBytes};
 pub use leaders::Leaders;
 pub use names::addresses;
 pub use offsets::{Committed, Isolation, ListedOffset, Member};
-pub use ottla_base::errors::codes;
-pub use ottla_protocol::messages;
 pub use partition::{TopicPartition, by_topic};
 pub use session::Session;
+pub use settings::{Config, Properties};
 
 /// Converts a string to the type that protocol messages use.
 pub fn text(text: &str) -> StrBytes {

@@ -1,11 +1,12 @@
 //! SASL authentication (SaslHandshake and SaslAuthenticate), and re-authentication before a session expires (KIP-368).
 
 use crate::connection::Connection;
-use crate::messages::{ApiVersionsRequest, SaslAuthenticateRequest, SaslHandshakeRequest};
 use crate::session::{decode, encode};
-use crate::{Error, Request, Result, codes, text};
+use crate::{Error, Request, Result, text};
 use ottla_base::clock::{Clock, SystemClock};
+use ottla_base::errors::codes;
 use ottla_net::time::Instant;
+use ottla_protocol::messages::{ApiVersionsRequest, SaslAuthenticateRequest, SaslHandshakeRequest};
 use ottla_security::sasl;
 use std::time::Duration;
 

@@ -3,15 +3,16 @@
 //! Everything runs in the caller's task.
 
 use crate::call::RETRY_CODES;
-use crate::config::millis;
-use crate::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use crate::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use crate::messages::offset_fetch_request::OffsetFetchRequestTopic;
-use crate::messages::{
+use crate::settings::millis;
+use crate::{Call, Client, Error, Result, StrBytes, To, TopicPartition, by_topic, text};
+use futures_util::future::join_all;
+use ottla_base::errors::codes;
+use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use ottla_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use ottla_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
+use ottla_protocol::messages::{
     ListOffsetsRequest, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse,
 };
-use crate::{Call, Client, Error, Result, StrBytes, To, TopicPartition, by_topic, codes, text};
-use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,13 +4,14 @@
 
 use crate::connection::{Connection, left_until, reach};
 use crate::login::Peer;
-use crate::messages::{ApiVersionsRequest, ApiVersionsResponse};
-use crate::{Config, Error, Node, Request, Result, codes, text};
+use crate::{Config, Error, Node, Request, Result, text};
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::Decodable;
+use ottla_base::errors::codes;
 use ottla_net::time::{self, Instant};
 use ottla_protocol::api::{API_VERSIONS, Api};
 use ottla_protocol::audit::audit_response;
+use ottla_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use std::io;
 use std::ops::RangeInclusive;
 use std::sync::Arc;

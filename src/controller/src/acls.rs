@@ -1,13 +1,13 @@
 //! CreateAcls and DeleteAcls (`AclControlManager`).
 
 use super::decision::{Context, Decision, RECORDS_PER_USER_OP_MAX};
-use super::requests::Response;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::random_uuid;
 use ottla_base::rng::Rng;
 use ottla_metadata::VersionedRecord;
 use ottla_metadata::acl::host::Hosts;
 use ottla_metadata::acl::{Acl, CLUSTER_NAME, Filter, Operation, PatternType, Permission, ResourceType};
+use ottla_metadata::requests::Response;
 use ottla_record::generated::metadata::{AccessControlEntryRecord, MetadataRecord, RemoveAccessControlEntryRecord};
 use std::cell::LazyCell;
 use std::collections::BTreeSet;

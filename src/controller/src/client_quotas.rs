@@ -4,9 +4,8 @@
 //! Quotas are enforced in `ottla_metadata::quota`.
 
 use crate::decision::{Context, Decision};
-use crate::requests::{AlterClientQuotas, ClientQuotaAlteration, Response};
 use ottla_base::errors::{ApiError, KafkaError};
-use ottla_base::java;
+use ottla_metadata::requests::{AlterClientQuotas, ClientQuotaAlteration, Response};
 use ottla_metadata::{MetadataImage, VersionedRecord};
 use ottla_record::generated::metadata::{ClientQuotaRecord, EntityData, MetadataRecord};
 use std::collections::{BTreeMap, BTreeSet};
@@ -252,6 +251,6 @@ pub fn describe<'a>(
 /// Sorts `entries` into the iteration order of a Java `HashMap` whose initial capacity is their number.
 fn in_java_hash_map_order<T>(mut entries: Vec<(&str, T)>) -> Vec<(&str, T)> {
     let capacity = entries.len();
-    java::hash_order_sized(&mut entries, capacity, |(name, _)| java::string_hash(name));
+    ottla_java::hash_order_sized(&mut entries, capacity, |(name, _)| ottla_java::string_hash(name));
     entries
 }

@@ -2,11 +2,11 @@
 //! `ControllerConfigurationValidator`).
 
 use crate::topic_name::validate_topic_name;
-use ottla_base::config::group::{self, ClientMetricsError};
-use ottla_base::config::releases::TopicRules;
-use ottla_base::config::{BrokerConfig, ConfigDef, Scope, TopicDefaults, Values, keys, table, topic};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::REMOTE_LOG_METADATA_TOPIC;
+use ottla_config::group::{self, ClientMetricsError};
+use ottla_config::releases::TopicRules;
+use ottla_config::{BrokerConfig, ConfigDef, Scope, TopicDefaults, Values, keys, table, topic};
 use ottla_metadata::{ConfigResource, MetadataImage, VersionedRecord};
 use ottla_record::generated::metadata::{ConfigRecord, MetadataRecord};
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ pub const MIN_INSYNC_REPLICAS: &str = keys::MIN_INSYNC_REPLICAS.name;
 pub const UNCLEAN_LEADER_ELECTION_ENABLE: &str = keys::UNCLEAN_LEADER_ELECTION_ENABLE.name;
 
 /// A config validation error. Its message is returned with INVALID_CONFIG.
-pub type ConfigValidationError = ottla_base::config::ConfigError;
+pub type ConfigValidationError = ottla_config::ConfigError;
 
 /// The config definitions, and this node's static values.
 #[derive(Clone, Debug)]

@@ -5,10 +5,9 @@
 
 use crate::config_schema::config_record;
 use crate::decision::{Context, Decision};
-use crate::requests::{AlterConfigOp, AlterConfigs, IncrementalAlterConfigs, OpType, Response, Via};
-use ottla_base::config::{Type, keys, schema_validation};
 use ottla_base::errors::{ApiError, KafkaError};
-use ottla_base::java;
+use ottla_config::{Type, keys, schema_validation};
+use ottla_metadata::requests::{AlterConfigOp, AlterConfigs, IncrementalAlterConfigs, OpType, Response, Via};
 use ottla_metadata::{ConfigResource, TopicImage, VersionedRecord};
 use ottla_record::generated::metadata::{ClearElrRecord, MetadataRecord, PartitionChangeRecord};
 use ottla_storage::remote_log::metadata_topic;
@@ -187,7 +186,7 @@ fn alter_list(resource: &ConfigResource, op: &AlterConfigOp, current: Option<&St
     }
     let start = current.map(String::as_str).or_else(|| definition.and_then(|d| d.default_text())).unwrap_or("");
     let mut parts: Vec<&str> = start.split(',').filter(|p| !p.is_empty()).collect();
-    let given = java::split(op.value.as_deref().unwrap_or(""), ',');
+    let given = ottla_java::split(op.value.as_deref().unwrap_or(""), ',');
     for part in given {
         match op.op {
             OpType::Append if !parts.contains(&part) => parts.push(part),

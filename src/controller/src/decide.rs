@@ -13,15 +13,15 @@ use crate::log_reports;
 use crate::raft::voters::VoterSet;
 use crate::reassignment;
 use crate::reported_logs::ReportedLogs;
-use crate::requests::{Request, Response};
 use crate::reset;
 use crate::scram;
 use crate::tokens::{self, Tokens};
 use crate::topics;
 use ottla_base::clock::Now;
-use ottla_base::config::keys;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::rng::Rng;
+use ottla_config::keys;
+use ottla_metadata::requests::{Request, Response};
 use ottla_metadata::{MetadataImage, MetadataVersion, VersionedRecord};
 use ottla_record::generated::metadata::{MetadataRecord, ProducerIdsRecord};
 

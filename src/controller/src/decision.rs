@@ -4,8 +4,8 @@ use crate::config_schema::ConfigSchema;
 use crate::placement::UsableBroker;
 use crate::raft::voters::VoterSet;
 use crate::reported_logs::ReportedLogs;
-use crate::requests::Response;
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_metadata::requests::Response;
 use ottla_metadata::{MetadataImage, MetadataVersion, VersionedRecord};
 
 /// The maximum number of records per user operation and per batch (`QuorumController.MAX_RECORDS_PER_USER_OP`).

@@ -7,12 +7,11 @@
 use crate::config_schema::{MIN_INSYNC_REPLICAS, config_record};
 use crate::decision::{Context, Decision};
 use crate::raft::voters::Voter;
-use crate::requests::{Response, UpdateFeatures, UpgradeType};
 use ottla_base::errors::{ApiError, KafkaError};
-use ottla_base::java;
 use ottla_metadata::features::{
     ELIGIBLE_LEADER_REPLICAS_VERSION, Feature, KRAFT_VERSION, METADATA_VERSION, MetadataVersion, supported_features,
 };
+use ottla_metadata::requests::{Response, UpdateFeatures, UpgradeType};
 use ottla_metadata::snapshot::feature_level;
 use ottla_metadata::{ConfigResource, VersionRange, VersionedRecord};
 use ottla_record::generated::metadata::{MetadataRecord, NoOpRecord, PartitionChangeRecord};
@@ -42,7 +41,7 @@ pub(crate) fn update_features(ctx: &Context<'_>, request: &UpdateFeatures) -> Re
 
     let mut records = Vec::new();
     let mut kraft_version = None;
-    for (feature, (level, upgrade_type)) in java::hash_order_by_name(updates) {
+    for (feature, (level, upgrade_type)) in ottla_java::hash_order_by_name(updates) {
         update_feature(ctx, feature, level, upgrade_type, &proposed, &mut records, &mut kraft_version)?;
     }
     if request.validate_only {

@@ -4,11 +4,11 @@
 //! Owner: the controller thread. The state is not persisted, so a new active controller may elect such a leader again.
 
 use super::decision::Decision;
-use super::requests::{AlterPartition, Response};
 use ottla_base::clock::Now;
 use ottla_base::errors::KafkaError;
 use ottla_metadata::partition::PartitionRegistration;
 use ottla_metadata::partition::WITNESSES_MIN;
+use ottla_metadata::requests::{AlterPartition, Response};
 use std::collections::BTreeMap;
 
 /// How long leader rebalancing skips a broker that has handed over leadership. The broker soon rejoins the ISR, because

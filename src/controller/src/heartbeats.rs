@@ -3,8 +3,8 @@
 //! The active controller keeps this state in memory only. It is rebuilt from the image at activation, and updated by
 //! `Controller::replayed`.
 
-use crate::requests::BrokerHeartbeat;
 use ottla_base::clock::Now;
+use ottla_metadata::requests::BrokerHeartbeat;
 use std::collections::BTreeMap;
 
 /// A broker's lifecycle state on the controller (Kafka's `BrokerControlState`).

@@ -1,7 +1,7 @@
 //! The KRaft controller: turns requests into metadata records, and replicates them in its quorum.
 //!
 //! The modules, in reading order:
-//! - [`requests`] defines requests and responses, and [`wire`] encodes them for other nodes.
+//! - `ottla_metadata::requests` defines requests and responses, and [`wire`] encodes them for other nodes.
 //! - `decision` has the input and output of every operation. [`decide`] has the [`Controller`], which dispatches
 //!   requests.
 //! - [`topics`], [`configs`], [`features`], [`client_quotas`], [`scram`], `acls`, [`tokens`] and [`reassignment`]
@@ -63,6 +63,5 @@ pub mod wire;
 pub use self::core::{Completed, ControllerCore, ControllerError, CoreParams, Outputs};
 pub use configs::{ConfigSchema, ConfigValidationError};
 pub use decide::{Controller, ControllerConfig, Decision};
-pub use ottla_metadata::requests;
-pub use requests::{Request, Response};
+pub use ottla_metadata::requests::{Request, Response};
 pub use topics::duplicates;

@@ -8,7 +8,7 @@
 use crate::decision::Context;
 use crate::elections::{change, unclean_election_enabled};
 use crate::reported_logs::blocks_reassignment;
-use ottla_base::config::host_and_port;
+use ottla_config::host_and_port;
 use ottla_metadata::log_report::LogReport;
 use ottla_metadata::partition::PartitionRegistration;
 use ottla_metadata::{TopicImage, VersionedRecord};

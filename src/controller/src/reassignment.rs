@@ -8,10 +8,10 @@
 use crate::decision::{Context, Decision};
 use crate::elections::{change, unclean_election_enabled};
 use crate::partition_change::Election;
-use crate::requests::*;
 use crate::topics::validate_manual_assignment;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_metadata::partition::PartitionRegistration;
+use ottla_metadata::requests::*;
 use ottla_metadata::{TopicImage, VersionedRecord};
 
 pub(crate) fn alter_partition_reassignments(

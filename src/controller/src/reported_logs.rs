@@ -4,12 +4,12 @@
 //! needs no history.
 
 use crate::best_log::Knowledge;
-use crate::requests::BrokerHeartbeat;
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::log_report::{EPOCHS_MAX, LogReport, LogReports};
 use ottla_metadata::partition::PartitionRegistration;
+use ottla_metadata::requests::BrokerHeartbeat;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The interval between warnings about leaderless partitions that wait for reports.

@@ -5,8 +5,8 @@
 
 use crate::config_schema::config_record;
 use crate::decision::{Context, Decision};
-use crate::requests::{Reset, Response};
 use ottla_metadata::notes::{FormerTopic, Note, NoteKind, OFFSET_KEY};
+use ottla_metadata::requests::{Reset, Response};
 use ottla_metadata::{ConfigResource, Configs, MetadataImage, VersionedRecord};
 use ottla_record::generated::metadata::{MetadataRecord, RemoveTopicRecord};
 use std::cmp::Reverse;

@@ -5,10 +5,9 @@
 //! elsewhere.
 
 use crate::decision::{Context, Decision};
-use crate::requests::{AlterUserScramCredentials, Response, ScramUpsertion};
 use ottla_base::errors::{ApiError, KafkaError};
-use ottla_base::java;
 use ottla_base::scram::ScramMechanism as Mechanism;
+use ottla_metadata::requests::{AlterUserScramCredentials, Response, ScramUpsertion};
 use ottla_metadata::{MetadataImage, VersionedRecord};
 use ottla_record::generated::metadata::{MetadataRecord, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
 use std::collections::{BTreeMap, BTreeSet};
@@ -107,7 +106,7 @@ impl<'a, T> UserMap<'a, T> {
     fn in_order(self) -> Vec<(&'a str, T)> {
         let mut put: Vec<_> = self.of.into_iter().collect();
         put.sort_by_key(|(_, (at, _))| *at);
-        java::hash_order_by_name(put.into_iter().map(|(user, (_, what))| (user, what)).collect())
+        ottla_java::hash_order_by_name(put.into_iter().map(|(user, (_, what))| (user, what)).collect())
     }
 }
 
@@ -185,7 +184,7 @@ pub fn describe(image: &MetadataImage, users: &[&str]) -> Vec<(String, Described
         }
         Ok(known)
     };
-    java::hash_order_by_name(named)
+    ottla_java::hash_order_by_name(named)
         .into_iter()
         .map(|(user, repeated)| (user.to_owned(), described(user, repeated)))
         .collect()
@@ -244,7 +243,7 @@ mod tests {
             iterations: 4096,
         };
         let asked = AlterUserScramCredentials { deletions: Vec::new(), upsertions: vec![upsertion] };
-        let request = crate::requests::Request::AlterUserScramCredentials(asked);
+        let request = ottla_metadata::requests::Request::AlterUserScramCredentials(asked);
         for shown in [format!("{request:?}"), format!("{:?}", MetadataRecord::UserScramCredential(record))] {
             assert!(shown.contains("ann") && !shown.contains("hunter2"), "{shown}");
         }

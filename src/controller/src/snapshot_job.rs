@@ -8,7 +8,7 @@
 use crate::raft::checkpoint::{self, CheckpointError, SnapshotId};
 use crate::raft::voters::VoterSet;
 use bytes::Bytes;
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use ottla_metadata::MetadataImage;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -3,13 +3,13 @@
 //! The log does not store a token's HMAC: each node computes it from the id and `delegation.token.secret.key`.
 
 use super::decision::{Context, ControllerConfig, Decision};
-use super::requests::{ChangeToken, CreateToken, Hmac, Response, TokenChange};
 use ottla_base::clock::Now;
-use ottla_base::config::keys;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
 use ottla_base::scram::{ScramMechanism, token_hmac};
+use ottla_config::keys;
+use ottla_metadata::requests::{ChangeToken, CreateToken, Hmac, Response, TokenChange};
 use ottla_metadata::{MetadataImage, VersionedRecord};
 use ottla_record::generated::metadata::{DelegationTokenRecord, MetadataRecord, RemoveDelegationTokenRecord};
 use std::collections::BTreeMap;

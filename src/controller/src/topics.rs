@@ -4,15 +4,14 @@
 use crate::configs::{NewResource, alter_resource, clear_elr_records_as_needed};
 use crate::decision::{Context, Decision};
 use crate::placement::{self, default_dir};
-use crate::requests::*;
 use crate::reset;
-use ottla_base::config::keys;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, Uuid, ZERO_UUID, random_uuid};
-use ottla_base::java;
 use ottla_base::rng::Rng;
+use ottla_config::keys;
 use ottla_metadata::notes::{FormerTopic, NoteKind};
 use ottla_metadata::partition::PartitionRegistration;
+use ottla_metadata::requests::*;
 use ottla_metadata::{ConfigResource, LeaderRecoveryState, TopicImage, VersionedRecord};
 use ottla_record::generated::metadata::{MetadataRecord, RemoveTopicRecord, TopicRecord};
 use std::collections::{BTreeMap, BTreeSet};
@@ -395,7 +394,9 @@ pub(crate) fn create_partitions(
         return Err(ApiError::new(KafkaError::PolicyViolation, text));
     }
     let mut records = Vec::new();
-    for (_, topic) in java::hash_order_by_name(topics.map(|topic| (topic.name.as_str(), topic)).collect::<Vec<_>>()) {
+    for (_, topic) in
+        ottla_java::hash_order_by_name(topics.map(|topic| (topic.name.as_str(), topic)).collect::<Vec<_>>())
+    {
         let error = match add_partitions(ctx, topic, rng) {
             Ok(new) => {
                 records.extend(new);

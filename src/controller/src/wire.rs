@@ -2,11 +2,11 @@
 //! release can add fields.
 
 use crate::raft::voters::Voter;
-use crate::requests::{Request, Response};
 use crate::voters::{AddVoter, RemoveVoter};
 use bytes::{BufMut, BytesMut};
 use ottla_base::errors::ApiError;
 use ottla_base::ids::Uuid;
+use ottla_metadata::requests::{Request, Response};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 

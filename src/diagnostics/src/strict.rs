@@ -4,7 +4,7 @@
 //! their own messages mention `--strict`.
 
 use ottla_base::errors::KafkaError;
-use ottla_base::strict::Strictness;
+use ottla_config::strict::Strictness;
 
 /// What strict mode hides for a moment after its first use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +67,7 @@ pub fn possible_rules(api: &str, error: KafkaError, strictness: Strictness) -> O
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ottla_base::strict::Leniency;
+    use ottla_config::strict::Leniency;
     use std::collections::BTreeSet;
 
     #[test]

@@ -12,8 +12,8 @@ use crate::image::{
 };
 use crate::partition::PartitionRegistration;
 use crate::registration::{BrokerRegistration, ControllerRegistration, sorted};
-use ottla_base::config::{Scope, releases, table};
 use ottla_base::ids::Uuid;
+use ottla_config::{Scope, releases, table};
 use ottla_record::generated::metadata::{
     BrokerRegistrationChangeRecord, ClearElrRecord, ClientQuotaRecord, ConfigRecord, FeatureLevelRecord,
     MetadataRecord, PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord,

@@ -4,7 +4,7 @@
 //! `linux`, and `portable`, which macOS takes and which the feature `portable` chooses on Linux. `apple` has the few
 //! calls that `portable` makes on macOS only.
 //!
-//! Invariant: no other crate of the product names rustix, libc, socket2, `std::os` or `/proc` (`tests/layers.rs`).
+//! Invariant: no other crate of the product names rustix, libc, socket2, `std::os` or `/proc` (`tests/rules/layers.rs`).
 //! Deliberately absent: log lines. The caller knows the logger, and what a failure means.
 
 pub mod authorities;

@@ -20,7 +20,7 @@ mod writer;
 
 pub use builder::{BatchBuilder, Record};
 pub use crc::CrcCheck;
-pub use ottla_base::config::topic::TimestampType;
+pub use ottla_config::topic::TimestampType;
 pub use patch::BatchPatch;
 pub use record::{RecordView, Records, records};
 pub use stream::{RecordMeta, RecordStream, for_each_record};

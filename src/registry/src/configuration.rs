@@ -11,7 +11,7 @@ use crate::request::Request;
 use crate::reserved_fields::VALIDATE_FIELDS;
 use crate::settings::{CompatibilityLevel, IMPORT, LEVEL, MODES};
 use crate::state::State;
-use ottla_base::strict::{Leniency, Strictness};
+use ottla_config::strict::{Leniency, Strictness};
 use serde_json::{Value, json};
 
 const SETTINGS: &str = "compatibility, normalize, alias, compatibilityGroup, compatibilityPolicy, defaultMetadata, \

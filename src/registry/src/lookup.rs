@@ -26,8 +26,8 @@ use crate::parsed::{Parsed, referenced};
 use crate::records::Stored;
 use crate::state::State;
 use crate::version_property;
-use ottla_base::strict::{Leniency, Strictness};
 use ottla_base::work_memory::Denied;
+use ottla_config::strict::{Leniency, Strictness};
 use ottla_schema::Work;
 
 pub type Found<'a> = Option<(i32, &'a Stored)>;

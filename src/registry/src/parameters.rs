@@ -7,7 +7,7 @@
 
 use crate::errors::{Code, Result};
 use crate::names::{self, ANY, DEFAULT};
-use ottla_base::strict::{Leniency, Strictness};
+use ottla_config::strict::{Leniency, Strictness};
 use percent_encoding::percent_decode_str;
 
 /// The parameters that are rejected, because Confluent's server acts on them and Ottla does not implement them.

@@ -4,8 +4,8 @@ use crate::content::{AVRO, Content, Reference, hash};
 use crate::errors::{Code, Error, Result};
 use crate::names;
 use crate::state::State;
-use ottla_base::strict::{Leniency, Strictness};
 use ottla_base::work_memory::{self, Denied};
+use ottla_config::strict::{Leniency, Strictness};
 use ottla_schema::protobuf::confluent::Normalization;
 use ottla_schema::{
     DecodedText, Difference, Extent, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work, avro, json, protobuf,

@@ -18,7 +18,7 @@ use crate::settings::IMPORT;
 use crate::state::State;
 use crate::strict_text::{self, Purpose};
 use crate::version_property;
-use ottla_base::strict::{Leniency, Strictness};
+use ottla_config::strict::{Leniency, Strictness};
 use ottla_schema::protobuf::confluent::Normalization;
 use ottla_schema::{TEXT_BYTES_MAX, Work};
 use serde_json::{Map, Value, json};

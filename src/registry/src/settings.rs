@@ -3,7 +3,7 @@
 use crate::errors::{Code, Result};
 use crate::names::{self, DEFAULT, GLOBAL};
 use crate::state::State;
-use ottla_base::strict::{Leniency, Strictness};
+use ottla_config::strict::{Leniency, Strictness};
 use serde_json::{Map, Value};
 
 /// The field name of the compatibility level in a record and in a GET response.

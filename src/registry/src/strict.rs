@@ -8,7 +8,7 @@ use crate::errors::{Code, Result};
 use crate::parameters::STRICT_MARK;
 use crate::request::{Aspect, Request, Route, SchemaKey};
 use crate::{legacy, names};
-use ottla_base::strict::{Leniency, Strictness};
+use ottla_config::strict::{Leniency, Strictness};
 use serde_json::json;
 
 const MEDIA_TYPES: [&str; 5] = [

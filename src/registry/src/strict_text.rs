@@ -11,7 +11,7 @@ use crate::lookup::{Found, Sought, by_text};
 use crate::parsed::Parsed;
 use crate::records::Stored;
 use crate::state::State;
-use ottla_base::strict::Leniency;
+use ottla_config::strict::Leniency;
 use ottla_schema::Work;
 use ottla_schema::protobuf::confluent::Normalization;
 

@@ -3,10 +3,10 @@
 //! The broker asks the registry through its REST routes. As in Confluent's broker, the data after an id is not decoded.
 
 use crate::parsed::Parsed;
-use ottla_base::config::schema_validation::{SchemaValidation, SubjectNameStrategy};
 use ottla_base::ids::Uuid;
 use ottla_base::json::values_in;
 use ottla_base::work_memory::Reservation;
+use ottla_config::schema_validation::{SchemaValidation, SubjectNameStrategy};
 use ottla_record::batch::{BatchError, BatchHeader, RecordStream, RecordView, records};
 use ottla_record::compression::CompressionType;
 use ottla_record::schema_id::{self, Side};

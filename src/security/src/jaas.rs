@@ -2,7 +2,7 @@
 
 use crate::sasl::aws;
 use crate::{JavaOptions, Keys, Result};
-use ottla_base::config::ConfigError;
+use ottla_config::ConfigError;
 use std::collections::BTreeMap;
 
 const KEY: &str = "sasl.jaas.config";

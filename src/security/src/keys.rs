@@ -1,13 +1,12 @@
 //! Looks up the settings of a client or a listener. For a listener, `listener.name.<listener>.<key>` takes precedence
 //! over the node's setting, and that over Kafka's default.
 
-use crate::java::REVOCATION;
+use crate::java_options::REVOCATION;
 use crate::sasl::Replays;
 use crate::{JavaOptions, Result};
-use ottla_base::config::value::split_list;
-use ottla_base::config::{ConfigError, Scope, table};
-use ottla_base::java;
-use ottla_base::strict::Strictness;
+use ottla_config::strict::Strictness;
+use ottla_config::value::split_list;
+use ottla_config::{ConfigError, Scope, table};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::str::FromStr;
@@ -100,18 +99,18 @@ impl Keys {
 
     /// Returns the value under `Keys::own_name`, without any fallback.
     pub(crate) fn own(&self, key: &str) -> Option<&str> {
-        self.set.get(&self.own_name(key)).map(|value| java::trim(value)).filter(|value| !value.is_empty())
+        self.set.get(&self.own_name(key)).map(|value| ottla_java::trim(value)).filter(|value| !value.is_empty())
     }
 
     /// Returns a setting's value or default, or `None` if that is empty.
     pub fn get(&self, key: &str) -> Option<&str> {
-        let set = self.set.get(&self.name(key)).map(|value| java::trim(value));
+        let set = self.set.get(&self.name(key)).map(|value| ottla_java::trim(value));
         set.or_else(|| table::find(Scope::Broker, key)?.default_text()).filter(|value| !value.is_empty())
     }
 
     /// Like [`Keys::get`], but keeps an empty value, which is a valid password.
     pub(crate) fn password(&self, key: &str) -> Option<&str> {
-        self.set.get(&self.name(key)).map(|value| java::trim(value))
+        self.set.get(&self.name(key)).map(|value| ottla_java::trim(value))
     }
 
     pub(crate) fn list(&self, key: &str) -> Vec<String> {

@@ -24,7 +24,7 @@ macro_rules! opaque {
 
 pub mod http;
 pub mod jaas;
-mod java;
+mod java_options;
 pub mod kerberos;
 pub mod keys;
 pub mod kubernetes;
@@ -32,11 +32,11 @@ mod replace;
 pub mod sasl;
 pub mod tls;
 
-pub use java::JavaOptions;
+pub use java_options::JavaOptions;
 pub use keys::Keys;
 
 use aws_lc_rs::rand::{SecureRandom, SystemRandom};
-use ottla_base::config::{ConfigError, SecurityProtocol};
+use ottla_config::{ConfigError, SecurityProtocol};
 use std::io::{self, Read};
 use std::sync::Arc;
 

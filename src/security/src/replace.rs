@@ -1,6 +1,6 @@
 //! Java's `Matcher.replaceAll` and `replaceFirst`, for the rules that map certificates and principals to user names.
 
-use ottla_base::pattern::{Groups, Pattern, TooManySteps};
+use ottla_java::pattern::{Groups, Pattern, TooManySteps};
 
 /// Replaces the first `count` matches. A `$` that names no group stays as it is.
 pub fn replace(pattern: &Pattern, text: &str, replacement: &str, count: usize) -> Result<String, TooManySteps> {

@@ -1,25 +1,29 @@
 //! The parts of a running node: the I/O code around the pure state machines, from a socket to a log. `ottla-broker`
 //! starts and wires them.
 //!
-//! Layers, from the top; each uses only those below it (`tests/layers.rs`): [`server`] (sockets to handlers), [`share`]
-//! (share groups at leaders), [`node`] (what handlers share), [`remote`] (tiered storage), [`security`] (TLS, logins
-//! and ACLs), [`coordinator`], [`replica`] (partitions), [`controller`] (metadata and controller), [`limits`] (memory,
-//! connections, quotas), [`client`] (connections to other nodes), [`telemetry`], [`errors`], [`time`] (the clock).
+//! Each module uses only those after it (`tests/rules/layers.rs`). A request comes from [`network`], and reaches
+//! [`handlers`] through [`dispatch`] and the test features of [`testing`]. [`request`] is what all of them pass around.
+//! Handlers use [`schema_registry`], [`share`] and the [`node`], which has [`remote`] (tiered storage), [`access`] (TLS,
+//! logins and ACLs), [`shards`] (of the coordinators), [`replica`] (partitions), [`quorum`] (metadata and the
+//! controller), [`limits`], [`peers`] (connections to other nodes), [`telemetry`] and [`errors`].
 //!
-//! Everything that a node does for each batch is here or below, because a release optimises this crate for speed and
-//! `ottla-broker` for size. `docs/dev/architecture.md` lists the threads and the order of locks.
+//! A release optimises this crate for speed, and `ottla-broker` for size, so whatever runs for each batch belongs here.
+//! `docs/dev/architecture.md` lists the threads and the order of locks.
 
-pub mod client;
-pub mod controller;
-pub mod coordinator;
+pub mod access;
+pub mod dispatch;
 pub mod errors;
+pub mod handlers;
 pub mod limits;
+pub mod network;
 pub mod node;
+pub mod peers;
+pub mod quorum;
 pub mod remote;
 pub mod replica;
-pub mod security;
-pub mod server;
+pub mod request;
+pub mod schema_registry;
+pub mod shards;
 pub mod share;
 pub mod telemetry;
-
-pub use ottla_net::time;
+pub mod testing;

@@ -50,7 +50,7 @@ fn blanks(content: &str) -> impl Iterator<Item = char> + use<> {
 mod tests {
     use super::*;
     use crate::log_dirs::checkpoints::{parse, read};
-    use ottla_base::storage::{SimStorage, Storage};
+    use ottla_disk::{SimStorage, Storage};
     use std::path::Path;
 
     const TEXT: &str = "0\n2\na 0 1000\nb 1 5000\n";

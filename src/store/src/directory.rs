@@ -3,7 +3,7 @@
 //! Invariant: a deletion never leaves the directory empty. So an empty or missing directory is either new, or is not
 //! mounted.
 
-use ottla_base::config::ConfigError;
+use ottla_config::ConfigError;
 use ottla_os::file::{open_file_or_dir, remove, sync_all};
 use ottla_os::path::{from_url_path, to_url_path, verbatim};
 use std::io::{self, ErrorKind};

@@ -14,8 +14,8 @@ mod http;
 mod manifest;
 mod object_keys;
 mod probe;
+mod segments;
 mod settings;
-mod store;
 #[cfg(test)]
 mod tests;
 mod timeouts;
@@ -24,7 +24,7 @@ mod upload;
 pub use backend::msk::aws_keys;
 pub use manifest::{Index, Manifest};
 pub use probe::Fault;
-pub use store::{Presence, Store};
+pub use segments::{Presence, Store};
 
 /// A failure of the store, as a message for the log.
 #[derive(Clone, Debug, PartialEq, Eq)]

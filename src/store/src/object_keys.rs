@@ -5,9 +5,9 @@ use crate::Result;
 use crate::settings::Settings;
 use bytes::{Bytes, BytesMut};
 use object_store::path::Path;
-use ottla_base::config::ConfigError;
 use ottla_base::ids::uuid_to_text;
 use ottla_base::wire::{FLEXIBLE, Reader, Sink, Source, Tags};
+use ottla_config::ConfigError;
 use ottla_storage::remote_log::RemoteSegment;
 
 pub(crate) const LOG: &str = "log";

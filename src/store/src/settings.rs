@@ -1,7 +1,7 @@
 //! The settings of the remote storage manager: those of Aiven's plugin, and a storage URL that replaces several of
 //! them.
 
-use ottla_base::config::{BrokerConfig, ConfigError, STORAGE_URL, keys};
+use ottla_config::{BrokerConfig, ConfigError, STORAGE_URL, keys};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::RangeInclusive;
@@ -77,9 +77,9 @@ impl Settings {
 
     /// Builds the error for a setting. It names the value unless that is a secret.
     pub fn invalid(&self, key: &str, why: impl Display) -> ConfigError {
-        let is_secret = key.strip_prefix("storage.").is_some_and(ottla_base::config::secrets::is_secret_of_store);
+        let is_secret = key.strip_prefix("storage.").is_some_and(ottla_config::secrets::is_secret_of_store);
         let shown = self.get(key).map_or("not set", |value| if is_secret { "[hidden]" } else { value });
-        let shown = ottla_base::config::secrets::shown(key, shown);
+        let shown = ottla_config::secrets::shown(key, shown);
         ConfigError(format!("{}{key} is {shown}: {why}", self.prefix))
     }
 }

@@ -8,10 +8,10 @@ mod troubles;
 
 use crate::{Index, Presence, Store};
 use bytes::Bytes;
-use ottla_base::config::{BrokerConfig, Settings};
 use ottla_base::ids::Uuid;
-use ottla_base::storage::sim::SimStorage;
-use ottla_base::storage::{OpenMode, Storage};
+use ottla_config::{BrokerConfig, Settings};
+use ottla_disk::sim::SimStorage;
+use ottla_disk::{OpenMode, Storage};
 use ottla_storage::log::{EpochEntry, SegmentData};
 use ottla_storage::remote_log::{RemoteSegment, SegmentKey, State};
 use std::path::Path;

@@ -5,7 +5,7 @@
 use crate::settings::Settings;
 use crate::{Error, Result};
 use hyper::Method;
-use ottla_base::config::ConfigError;
+use ottla_config::ConfigError;
 use ottla_net::time::{self, Instant};
 use parking_lot::Mutex;
 use std::sync::Arc;

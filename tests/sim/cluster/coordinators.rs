@@ -1,4 +1,4 @@
-//! The group coordinator on the leader of the offsets topic (`coordinator::groups`), and a group that commits offsets
+//! The group coordinator on the leader of the offsets topic (`shards::groups`), and a group that commits offsets
 //! while its topics are deleted and recreated.
 //!
 //! The next coordinator returns the acknowledged offset or a later one. An offset belongs to a topic id, not to the

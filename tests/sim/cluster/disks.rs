@@ -6,8 +6,8 @@ use super::machine::{LOG_DIRS, Machine};
 use super::network::Key;
 use super::world::{Event, Task, World};
 use super::{Run, Stop, ensure};
-use ottla_base::storage::SimStorage;
-use ottla_base::storage::sim::Bounds;
+use ottla_disk::SimStorage;
+use ottla_disk::sim::Bounds;
 use ottla_replication::broker_lifecycle::Directories;
 use ottla_storage::log::StorageError;
 use ottla_storage::log_dirs::{Outcome, has_space};
@@ -104,7 +104,7 @@ impl World {
     }
 
     /// Runs a metadata write without resource limits. If it overfills the disk, the metadata thread then stalls until
-    /// space is available, as in `controller::disk_retry`. Waiting for file descriptors is not simulated, because the
+    /// space is available, as in `quorum::disk_retry`. Waiting for file descriptors is not simulated, because the
     /// thread rarely opens files.
     pub fn without_limits<T>(&mut self, id: i32, act: impl FnOnce(&mut World) -> T) -> T {
         let unhindered = self.machine(id).unhindered();

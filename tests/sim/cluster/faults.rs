@@ -3,7 +3,7 @@
 use super::world::{CLIENTS, Event, World};
 use super::{Load, Run};
 use ottla_base::ids::Uuid;
-use ottla_base::storage::SimStorage;
+use ottla_disk::SimStorage;
 
 impl World {
     pub fn fault(&mut self) -> Run {

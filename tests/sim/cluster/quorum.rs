@@ -1,4 +1,4 @@
-//! Controllers: their quorum, and how brokers ask the active one (`controller::event_loop`, `controller::handle`).
+//! Controllers: their quorum, and how brokers ask the active one (`quorum::event_loop`, `quorum::handle`).
 
 use super::bugs::Bug;
 use super::machine::LOG_DIR;
@@ -7,12 +7,11 @@ use super::world::{Task, World};
 use super::{Load, Run, SESSION_MS, Stop, ensure};
 use bytes::{Bytes, BytesMut};
 use ottla_base::clock::Now;
-use ottla_base::config::{BrokerConfig, Settings};
 use ottla_base::errors::ApiError;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::Uuid;
 use ottla_base::rng::Rng;
-use ottla_base::storage::Storage;
+use ottla_config::{BrokerConfig, Settings};
 use ottla_controller::activation::bootstrap_records;
 use ottla_controller::core::SnapshotConfig;
 use ottla_controller::raft::checkpoint::SnapshotId;
@@ -27,6 +26,7 @@ use ottla_controller::raft::wire::{PeerMessage, VoterStatus};
 use ottla_controller::raft::{Voter, VoterSet};
 use ottla_controller::storage_tool::features::effective_levels;
 use ottla_controller::{ConfigSchema, ControllerConfig, ControllerCore, ControllerError, CoreParams, Request};
+use ottla_disk::Storage;
 use ottla_metadata::features::{KRAFT_VERSION, METADATA_VERSION};
 use ottla_metadata::requests::*;
 use ottla_metadata::{Changes, MetadataVersion, VersionedRecord};
@@ -377,7 +377,7 @@ impl World {
         }
     }
 
-    // ---- brokers without a controller (`controller::observer`, `handlers::fetch::metadata`) ----
+    // ---- brokers without a controller (`quorum::observer`, `handlers::fetch::metadata`) ----
 
     pub fn open_observer(&mut self, id: i32, now: Now) -> Run<Following> {
         let disk = Arc::new(self.machine(id).disk.clone());

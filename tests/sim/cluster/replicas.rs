@@ -1,4 +1,4 @@
-//! Committed metadata is applied to a broker's replicas, in the order of `controller::publisher` and `replica::manager`.
+//! Committed metadata is applied to a broker's replicas, in the order of `boot::publisher` and `replica::manager`.
 
 use super::bugs::Bug;
 use super::coordinators::OFFSETS;
@@ -7,12 +7,12 @@ use super::network::{Ask, Key, Wish};
 use super::replication::Replica;
 use super::transactions::STATE;
 use super::world::{Task, World};
-use super::{Load, Run, Stop, TOPICS, impact};
+use super::{Load, Run, Stop, TOPICS, damage};
 use crate::node::{Place, settle_gone};
 use ottla_base::errors::ApiError;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{DIRECTORY_LOST, Uuid};
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::changes::{Changes, LocalPartition, LocalReplicaChanges};
 use ottla_metadata::requests::*;

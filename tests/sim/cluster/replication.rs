@@ -1,4 +1,4 @@
-//! Partition data goes from leaders to followers: how a leader responds (`server::handlers::fetch`), and how in-sync
+//! Partition data goes from leaders to followers: how a leader responds (`handlers::fetch`), and how in-sync
 //! replicas are agreed on (`replica::isr`). `follower` has the other side.
 
 mod follower;

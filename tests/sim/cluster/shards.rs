@@ -1,4 +1,4 @@
-//! How a broker runs a coordinator (`coordinator::shards`): it loads the coordinator on the partition's leader, appends
+//! How a broker runs a coordinator (`shards::runtime`): it loads the coordinator on the partition's leader, appends
 //! its records, and notifies it of the high watermark and the time.
 
 use super::bugs::Bug;

@@ -1,7 +1,7 @@
 //! The volumes of the simulated machine, and the ways to lose one.
 
 use super::Bug;
-use ottla_base::storage::{DirEntry, File, Identity, OpenMode, SimStorage, Storage};
+use ottla_disk::{DirEntry, File, Identity, OpenMode, SimStorage, Storage};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};

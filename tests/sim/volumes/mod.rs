@@ -15,7 +15,7 @@ use disk::{Disk, ELSEWHERE, Fault, Loss};
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
 use ottla_base::rng::Rng;
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use ottla_record::batch::BatchBuilder;
 use ottla_seed_runner::{Seeds, find_bugs};
 use ottla_storage::log::{AppendBatch, AppendError, AppendOrigin, Log, LogConfig, LogError, OpenParams, StorageError};

@@ -1,6 +1,6 @@
 """`ottla doctor` on running nodes: its findings and exit codes for real faults, on Ottla and once on Apache Kafka.
 
-Ottla's console tools are the clients. The rules' borderline cases are unit tests in src/tools/src/doctor/rules.
+Ottla's console tools are the clients. The rules' borderline cases are unit tests in src/commands/src/doctor/rules.
 
 The suite also checks that the command creates nothing in the cluster.
 """

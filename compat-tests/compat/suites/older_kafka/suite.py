@@ -9,7 +9,7 @@ from compat.runner import Case, Run, Test
 from compat.support import older_kafka, topic_rules
 from compat.support.older_kafka import FOLDER, PATCHES, RECORDED, Answer, OlderKafka, jars_of, recorded
 
-SETTINGS_TABLE = cache.COMPAT.parent / "src/base/src/config/releases/generated.rs"
+SETTINGS_TABLE = cache.COMPAT.parent / "src/config/src/releases/generated.rs"
 T = TypeVar("T")
 
 

@@ -7,13 +7,13 @@
 //!
 //! Runs on the control runtime.
 
-use crate::node::Node;
-use crate::replica::Replica;
-use crate::time;
 use ottla_base::errors::ApiError;
 use ottla_base::ids::{DIRECTORY_LOST, Uuid};
 use ottla_metadata::requests::{AssignReplicasToDirs, Request};
+use ottla_net::time;
 use ottla_replication::broker_lifecycle::BrokerLifecycle;
+use ottla_server::node::Node;
+use ottla_server::replica::Replica;
 use ottla_storage::log::StorageError;
 use ottla_storage::log_manager::would_lead_unchecked;
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,12 +2,12 @@
 
 use super::config::is_sole_controller;
 use super::error::{StartError, failed};
-use crate::node::config::NodeConfig;
-use crate::server::listeners::{ADDRESS_IN_USE, Bound};
-use ottla_base::config::Endpoint;
+use ottla_config::Endpoint;
 use ottla_metadata::registration::Endpoint as MetadataEndpoint;
 use ottla_os::host;
 use ottla_os::socket::SocketOptions;
+use ottla_server::network::listeners::{ADDRESS_IN_USE, Bound};
+use ottla_server::node::config::NodeConfig;
 
 /// Binds all listeners. With `any_port` (`--port 0`), several nodes may be started side by side from one file: a node
 /// whose controller port is taken chooses a free one, unless other controllers would look for it there.

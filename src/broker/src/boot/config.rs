@@ -6,19 +6,19 @@ pub(super) use self::jvm::log4j_file_beside;
 use super::default_dir::{DefaultDir, Kind};
 use super::error::{StartError, failed};
 use super::options::Options;
-use crate::limits::connection_limits::ConnectionLimits;
-use crate::limits::waits::{WAIT_MS_MIN_VARIABLE, Waits};
-use crate::node::config::NodeConfig;
-use crate::remote::RemoteLogManager;
-use ottla_base::config::explain::{Explained, explain};
-use ottla_base::config::layers::{DEVELOPMENT_VARIABLE, parse_switch};
-use ottla_base::config::notices::Notice;
-use ottla_base::config::providers::{self, Machine, Places};
-use ottla_base::config::{BrokerConfig, Origin, Settings, Sources, VOLUME_VARIABLE, keys};
-use ottla_base::strict::{self, Strictness};
+use ottla_config::explain::{Explained, explain};
+use ottla_config::layers::{DEVELOPMENT_VARIABLE, parse_switch};
+use ottla_config::notices::Notice;
+use ottla_config::providers::{self, Machine, Places};
+use ottla_config::strict::{self, Strictness};
+use ottla_config::{BrokerConfig, Origin, Settings, Sources, VOLUME_VARIABLE, keys};
 use ottla_os::host;
 use ottla_security::JavaOptions;
 use ottla_security::kubernetes::{Kubernetes, RetryPolicy};
+use ottla_server::limits::connection_limits::ConnectionLimits;
+use ottla_server::limits::waits::{WAIT_MS_MIN_VARIABLE, Waits};
+use ottla_server::node::config::NodeConfig;
+use ottla_server::remote::RemoteLogManager;
 use ottla_store::Store;
 use std::path::Path;
 use tracing::{info, warn};
@@ -163,7 +163,7 @@ pub(super) fn connection_limits(config: &BrokerConfig) -> Result<ConnectionLimit
 pub(super) fn remote_store(
     config: &NodeConfig,
     environment: &[(String, String)],
-) -> Result<Option<Store>, ottla_base::config::ConfigError> {
+) -> Result<Option<Store>, ottla_config::ConfigError> {
     Store::of(config, environment)?.map(|store| RemoteLogManager::check(config).map(|()| store)).transpose()
 }
 
@@ -254,7 +254,7 @@ mod tests {
         let config = load_config(&options, None).unwrap();
         assert_eq!((config.send_buffer_bytes, config.receive_buffer_bytes), (Some(1000), None));
         assert_eq!(config.listen_backlog, 7);
-        let groups = crate::coordinator::groups::group_config(&config);
+        let groups = ottla_server::shards::groups::group_config(&config);
         assert_eq!((groups.offsets_retention_ms, groups.offsets_retention_check_interval_ms), (180_000, 4));
         assert_eq!(groups.offset_metadata_max_bytes, 5);
         assert_eq!((config.groups.offsets_commit_timeout_ms, config.groups.offsets_load_buffer_bytes), (6, 8));

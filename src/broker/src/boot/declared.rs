@@ -4,12 +4,12 @@ use super::config::{configuration, is_sole_controller};
 use super::error::{StartError, failed};
 use super::options::Options;
 use crate::http::schema_registry::LEVEL_VARIABLE;
-use crate::node::config::NodeConfig;
-use crate::node::declared::Seed;
 use crate::seed::{self, Sources};
 use ottla_base::clock::Clock;
-use ottla_base::config::{BrokerConfig, VOLUME_VARIABLE};
+use ottla_config::{BrokerConfig, VOLUME_VARIABLE};
 use ottla_registry::settings::CompatibilityLevel;
+use ottla_server::node::config::NodeConfig;
+use ottla_server::testing::state::seeds::Seed;
 use std::path::Path;
 use tracing::warn;
 

@@ -4,8 +4,8 @@
 //! Runs on the control runtime; the checks go to the blocking pool. Each directory has its own schedule, so that a hung
 //! disk does not delay the others.
 
-use crate::node::Node;
-use crate::time;
+use ottla_net::time;
+use ottla_server::node::Node;
 use ottla_storage::log::StorageError;
 use ottla_storage::log_dirs::verified::VerifiedStorage;
 use std::path::Path;

@@ -2,7 +2,7 @@
 
 use ottla_base::ids::{random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
-use ottla_base::storage::DiskStorage;
+use ottla_disk::DiskStorage;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -6,11 +6,11 @@
 use super::config::{is_quorum_of_one, is_sole_controller};
 use super::error::{StartError, failed};
 use super::options::Options;
-use crate::node::config::NodeConfig;
-use ottla_base::config::Origin;
 use ottla_base::ids::{random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
+use ottla_config::Origin;
 use ottla_os::shell::quoted;
+use ottla_server::node::config::NodeConfig;
 
 /// The settings that decide what `ottla format` writes, or whether it accepts the others. None is secret.
 const FORMAT_SETTINGS: [&str; 13] = [

@@ -5,9 +5,9 @@
 //! written sleeps until then, so that an idle node does not wake up. Each log directory has its own schedule, so that a
 //! slow disk does not delay the others.
 
-use crate::controller::Notice;
-use crate::node::Node;
-use crate::time;
+use ottla_net::time;
+use ottla_server::node::Node;
+use ottla_server::quorum::Notice;
 use ottla_storage::log_manager::Checkpoint;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
@@ -59,7 +59,7 @@ pub async fn run(node: Arc<Node>) {
 fn sweep(node: &Node) {
     node.fetch_sessions.expire(node.clock.now());
     node.schema_verdicts.expire(time::Instant::now());
-    crate::share::partitions::drop_obsolete(node);
+    ottla_server::share::partitions::drop_obsolete(node);
 }
 
 async fn run_in(node: Arc<Node>, directory: usize) {

@@ -6,10 +6,10 @@
 //!
 //! Runs on the control runtime.
 
-use crate::node::Node;
-use crate::time;
 use ottla_base::ids::{DIRECTORY_LOST, Uuid};
+use ottla_net::time;
 use ottla_replication::partition::report::LogReports;
+use ottla_server::node::Node;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

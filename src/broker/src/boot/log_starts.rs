@@ -8,17 +8,17 @@
 //!
 //! Runs on the data runtime, with a connection of its own to each leader, and only while a directory lacks space.
 
-use crate::client::Connection;
-use crate::client::fetch::{self, Limits, RangeOf, Session};
-use crate::client::fetched;
-use crate::node::Node;
-use crate::replica::Replica;
-use crate::replica::blocking::off_worker;
-use crate::time;
 use bytes::Bytes;
+use ottla_client::connection::Connection;
 use ottla_metadata::registration::Endpoint;
 use ottla_net::task::boxed;
+use ottla_net::time;
 use ottla_replication::partition::{FetchPosition, Fetched, Follow};
+use ottla_server::node::Node;
+use ottla_server::peers::fetch::{self, Limits, RangeOf, Session};
+use ottla_server::peers::fetched;
+use ottla_server::replica::Replica;
+use ottla_server::replica::blocking::off_worker;
 use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::sync::Arc;

@@ -8,13 +8,13 @@
 //! - An idle node has no timer here. It is checked when a heartbeat, a connection or disk I/O wakes the runtime anyway.
 
 use super::memory_policy::{CHECK_INTERVAL_MIN, Decision, Policy};
-use crate::node::Node;
-use crate::node::memory::budgets;
-use crate::time::{self, Instant};
-use ottla_base::config::layers::MEMORY_LIMIT;
-use ottla_base::config::memory::MemoryPlan;
+use ottla_config::layers::MEMORY_LIMIT;
+use ottla_config::memory::MemoryPlan;
+use ottla_net::time::{self, Instant};
 use ottla_os::memory;
 use ottla_os::usage::{self, ThreadClock};
+use ottla_server::node::Node;
+use ottla_server::node::memory::budgets;
 use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -139,7 +139,7 @@ impl ReleaseRounds {
         const TASKS_PER_WORKER_MAX: usize = 256;
         self.done.store(0, Ordering::Relaxed);
         self.round.fetch_add(1, Ordering::Release);
-        let workers = crate::replica::blocking::regular_workers(data);
+        let workers = ottla_server::replica::blocking::regular_workers(data);
         for tried in (0..TRIES).take_while(|_| self.done.load(Ordering::Relaxed) < workers) {
             for _ in 0..workers * TASKS_PER_WORKER_MAX.min(1 << tried) {
                 data.spawn(tokio::task::yield_now());

@@ -2,10 +2,10 @@
 
 use super::error::{StartError, failed};
 use super::options::Options;
-use crate::limits;
-use ottla_base::config::BrokerConfig;
-use ottla_base::config::layers::{ContainerMemory, MEMORY_LIMIT};
-use ottla_base::config::memory::NODES_VARIABLE;
+use ottla_config::BrokerConfig;
+use ottla_config::layers::{ContainerMemory, MEMORY_LIMIT};
+use ottla_config::memory::NODES_VARIABLE;
+use ottla_server::limits;
 use std::num::NonZeroU64;
 use std::path::Path;
 use tracing::info;

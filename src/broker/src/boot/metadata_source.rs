@@ -1,10 +1,10 @@
 //! The thread that a node gets its metadata from: its own controller, or an observer of the quorum.
 
-use crate::controller::handle::OwnController;
-use crate::controller::observer::ObserverThread;
-use crate::controller::raft_metrics::RaftMetrics;
-use crate::controller::thread::ControllerThread;
 use ottla_controller::wire::QuorumLeader;
+use ottla_server::quorum::handle::OwnController;
+use ottla_server::quorum::observer::ObserverThread;
+use ottla_server::quorum::raft_metrics::RaftMetrics;
+use ottla_server::quorum::thread::ControllerThread;
 use std::sync::Arc;
 use tokio::sync::watch;
 

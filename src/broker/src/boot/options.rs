@@ -1,8 +1,8 @@
 //! A node's startup options. A field with `#[arg(long)]` declares a flag of `ottla`, and its comment is the flag's help.
 
 use super::{ephemeral, headings};
-use crate::node::as_version::Release;
-use crate::time::MovableClock;
+use ottla_net::time::MovableClock;
+use ottla_server::testing::state::as_version::Release;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -136,7 +136,7 @@ impl Options {
             (&mut self.ui, "OTTLA_UI"),
             (&mut self.ui_write, "OTTLA_UI_WRITE"),
             (&mut self.diagnoses, "OTTLA_DIAGNOSES"),
-            (&mut self.strict, ottla_base::strict::VARIABLE),
+            (&mut self.strict, ottla_config::strict::VARIABLE),
         ]
     }
 

@@ -4,11 +4,11 @@
 //! the controller stores as a dynamic setting. Startup continues, because an operator's change with `kafka-configs`
 //! must not prevent the next restart. `ottla cluster` recognizes these warnings by this module's name.
 
-use crate::node::Node;
-use crate::node::configs::DynamicMaps;
-use ottla_base::config::dynamic::{BrokerResource, usable};
-use ottla_base::config::secrets::{is_secret, shown};
-use ottla_base::config::{Origin, Scope, Settings, table};
+use ottla_config::dynamic::{BrokerResource, usable};
+use ottla_config::secrets::{is_secret, shown};
+use ottla_config::{Origin, Scope, Settings, table};
+use ottla_server::node::Node;
+use ottla_server::node::configs::DynamicMaps;
 use tracing::warn;
 
 /// Call this after the node has caught up with the metadata log.

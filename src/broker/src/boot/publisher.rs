@@ -6,24 +6,24 @@
 //! coordinators of internal topics are loaded or unloaded. Finally, handlers see the image, and tasks that wait for its
 //! offset resume.
 
-use crate::controller::{ControllerHandle, MetadataCache, Notice, Published};
-use crate::coordinator::{Coordinators, GroupCoordinators, ShareCoordinators, Transactions};
-use crate::limits::connection_limits::{ConnectionCounts, ConnectionLimits};
-use crate::limits::quotas::Quotas;
-use crate::node::configs::DynamicMaps;
-use crate::remote::RemoteLogManager;
-use crate::replica::ReplicaManager;
-use crate::replica::fetchers::Fetchers;
-use crate::security::Security;
-use crate::server::listeners::Listeners;
-use crate::telemetry::metrics::Metrics;
-use ottla_base::config::dynamic::{self, BrokerResource};
-use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::ids::Uuid;
+use ottla_config::dynamic::{self, BrokerResource};
+use ottla_config::{BrokerConfig, keys};
 use ottla_coordinator::group::api::DeletedTopic;
 use ottla_metadata::changes::{Changes, LocalReplicaChanges};
 use ottla_metadata::image::{ConfigResource, MetadataImage};
 use ottla_metadata::partition::LeaderRecoveryState;
+use ottla_server::access::Security;
+use ottla_server::limits::connection_limits::{ConnectionCounts, ConnectionLimits};
+use ottla_server::limits::quotas::Quotas;
+use ottla_server::network::listeners::Listeners;
+use ottla_server::node::configs::DynamicMaps;
+use ottla_server::quorum::{ControllerHandle, MetadataCache, Notice, Published};
+use ottla_server::remote::RemoteLogManager;
+use ottla_server::replica::ReplicaManager;
+use ottla_server::replica::fetchers::Fetchers;
+use ottla_server::shards::{Coordinators, GroupCoordinators, ShareCoordinators, Transactions};
+use ottla_server::telemetry::metrics::Metrics;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 

@@ -4,11 +4,11 @@
 //!
 //! Runs on the control runtime.
 
-use crate::node::Node;
-use crate::time;
 use ottla_metadata::features::{MetadataVersion, supported_features};
 use ottla_metadata::requests::{RegisterBroker, RegisterController, Request};
 use ottla_metadata::{Endpoint, MetadataImage};
+use ottla_net::time;
+use ottla_server::node::Node;
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::{info, warn};

@@ -8,9 +8,9 @@
 //! 3. `TO.moving/complete` is renamed to `TO`.
 //! 4. `FROM.moved` and `TO.moving` are removed.
 
-use ottla_base::storage::lock::{DirLock, LOCK_FILE, LockError};
 use ottla_os::file::{claim_private_dir, open_file_or_dir, rename, symlink, sync_all};
 use ottla_os::locations::{Owner, owner};
+use ottla_os::lock::{DirLock, LOCK_FILE, LockError};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};

@@ -4,7 +4,7 @@
 //! A running node releases a third of the reserve. It keeps the rest for its next start, because the other program may
 //! take whatever is released.
 
-use ottla_base::storage::{File, OpenMode, Storage};
+use ottla_disk::{File, OpenMode, Storage};
 use ottla_storage::log_dirs::space::Volume;
 use std::io;
 use std::path::{Path, PathBuf};

@@ -13,13 +13,13 @@ use super::lifecycle;
 use super::metadata_source::MetadataSource;
 use super::ready_file::write_ready_file;
 use super::signals::Signals;
-use crate::node::Node;
-use crate::replica::blocking::SpareWorker;
-use crate::server::listeners::Listeners;
-use ottla_base::config::keys;
-use ottla_base::storage::lock::DirLock;
+use ottla_config::keys;
 use ottla_metadata::features::KAFKA_VERSION;
 use ottla_net::shutdown::Runtime;
+use ottla_os::lock::DirLock;
+use ottla_server::network::listeners::Listeners;
+use ottla_server::node::Node;
+use ottla_server::replica::blocking::SpareWorker;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -96,7 +96,7 @@ impl RunningNode {
     /// Announces that the node serves: `/ready`, the lines that harnesses wait for, and the ready file.
     pub(super) fn announce(&self) -> Result<(), StartError> {
         crate::http::note_first_settings(&self.node, self.ephemeral.is_some() || self.has_admin_peers);
-        crate::node::races::start(&self.node);
+        ottla_server::testing::state::races::start(&self.node);
         self.node.serves.store(true, Ordering::Release);
         let id = self.node.id;
         if self.node.config.roles.broker {

@@ -1,7 +1,7 @@
 //! The signals that end a node.
 
-use crate::telemetry::lines;
 use ottla_os::signal::{Listener, Signal};
+use ottla_server::telemetry::lines;
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -66,7 +66,7 @@ impl Signals {
         if let Some(dir) = ephemeral {
             // Startup continues meanwhile, and would recreate the directory. It either finishes shortly, or waits for
             // other nodes.
-            let _ = crate::time::timeout(Duration::from_secs(1), served).await;
+            let _ = ottla_net::time::timeout(Duration::from_secs(1), served).await;
             super::ephemeral::remove(&dir);
         }
         std::process::exit(128 + signal.number())

@@ -5,8 +5,8 @@
 //! Runs on the control runtime; disk work goes to the blocking pool. It sleeps while there is enough space.
 
 use super::reserve::Reserve;
-use crate::node::Node;
-use crate::time;
+use ottla_net::time;
+use ottla_server::node::Node;
 use std::sync::Arc;
 use std::time::Duration;
 

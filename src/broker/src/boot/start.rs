@@ -37,30 +37,30 @@ use super::space;
 use super::strimzi::{Pod, Starting};
 use super::watchdog;
 use super::wiring::{Wired, Wiring};
-use crate::coordinator::Coordinators;
+use crate::apis::APIS;
 use crate::http::{self, admin, schema_registry};
-use crate::node::Node;
-use crate::node::config::NodeConfig;
-use crate::node::declared::Seed;
-use crate::replica::blocking::SpareWorker;
-use crate::replica::watched::{Disks, WatchedStorage};
-use crate::security::Security;
 use crate::seed;
-use crate::server::listeners::{Bound, Listeners};
-use crate::server::registry::APIS;
-use crate::telemetry::metrics::Metrics;
-use crate::telemetry::report;
-use crate::time;
 use ottla_base::clock::Clock;
-use ottla_base::config::{explain, keys};
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, random_uuid};
 use ottla_base::rng::Rng;
-use ottla_base::storage::lock::{DirLock, LockError};
-use ottla_base::storage::{DiskStorage, Storage, SyncMode};
+use ottla_config::{explain, keys};
+use ottla_disk::{DiskStorage, Storage, SyncMode};
 use ottla_net::shutdown::Runtime;
 use ottla_net::task::boxed;
+use ottla_net::time;
+use ottla_os::lock::{DirLock, LockError};
 use ottla_os::socket::SocketOptions;
 use ottla_registry::settings::CompatibilityLevel;
+use ottla_server::access::Security;
+use ottla_server::network::listeners::{Bound, Listeners};
+use ottla_server::node::Node;
+use ottla_server::node::config::NodeConfig;
+use ottla_server::replica::blocking::SpareWorker;
+use ottla_server::replica::watched::{Disks, WatchedStorage};
+use ottla_server::shards::Coordinators;
+use ottla_server::telemetry::metrics::Metrics;
+use ottla_server::telemetry::report;
+use ottla_server::testing::state::seeds::Seed;
 use ottla_storage::log_dirs::names::log_dir_name;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -470,14 +470,21 @@ async fn register_in_time(node: &Arc<Node>, registration: &Registration) -> Resu
 fn spawn_background_tasks(wired: &Wired, registration: &Registration, control: &Handle, data: &Handle) {
     let node = &wired.node;
     control.spawn(boxed(housekeeping::run(Arc::clone(node))));
-    control.spawn(boxed(crate::replica::cleaner::run(Arc::clone(&node.replicas))));
-    control.spawn(boxed(crate::replica::moves::run(Arc::clone(&node.replicas))));
+    control.spawn(boxed(ottla_server::replica::cleaner::run(Arc::clone(&node.replicas))));
+    control.spawn(boxed(ottla_server::replica::moves::run(Arc::clone(&node.replicas))));
     data.spawn(boxed(super::log_starts::run(Arc::clone(node))));
-    control.spawn(boxed(crate::replica::scrub::run(Arc::clone(&node.replicas))));
+    control.spawn(boxed(ottla_server::replica::scrub::run(Arc::clone(&node.replicas))));
     control.spawn(boxed(housekeeping::probes(Arc::clone(node), wired.notices.clone())));
     control.spawn(boxed(housekeeping::watch_metadata_disk(Arc::clone(node), wired.metadata_source.is_disk_full())));
-    control.spawn(boxed(crate::replica::isr::run(node.id, Arc::clone(&node.replicas), Arc::clone(&node.controller))));
-    control.spawn(boxed(crate::replica::isr::look_out(Arc::clone(&node.replicas), node.replicas.peers().lag_ms_max())));
+    control.spawn(boxed(ottla_server::replica::isr::run(
+        node.id,
+        Arc::clone(&node.replicas),
+        Arc::clone(&node.controller),
+    )));
+    control.spawn(boxed(ottla_server::replica::isr::look_out(
+        Arc::clone(&node.replicas),
+        node.replicas.peers().lag_ms_max(),
+    )));
     control.spawn(boxed(registration::keep_registered(Arc::clone(node), registration.clone())));
     data.spawn(boxed(Arc::clone(&wired.effects).run_removals()));
     node.coordinators.iter().cloned().for_each(Coordinators::keep_time);
@@ -511,7 +518,7 @@ fn control_runtime(options: &Options, process: Process) -> Result<Control, Start
 /// The runtime for connections and handlers, with a worker for each core and a [`SpareWorker`].
 fn data_runtime(options: &Options, release_rounds: &Arc<ReleaseRounds>) -> Result<Runtime, StartError> {
     Builder::new_multi_thread()
-        .worker_threads(crate::limits::cores() + 1)
+        .worker_threads(ottla_server::limits::cores() + 1)
         .thread_name("data")
         .on_thread_start(time::thread_start(options.clock.clone()))
         .on_thread_park(release_rounds.on_park())
@@ -525,7 +532,7 @@ fn data_runtime(options: &Options, release_rounds: &Arc<ReleaseRounds>) -> Resul
 fn remote_runtime(options: &Options) -> Result<Runtime, StartError> {
     let mut builder = Builder::new_multi_thread();
     builder.thread_name("remote").on_thread_start(time::thread_start(options.clock.clone()));
-    builder.worker_threads(crate::limits::cores()).enable_all().build().map(Runtime::new).map_err(failed)
+    builder.worker_threads(ottla_server::limits::cores()).enable_all().build().map(Runtime::new).map_err(failed)
 }
 
 fn disk(options: &Options) -> Arc<dyn Storage> {

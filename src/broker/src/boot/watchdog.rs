@@ -4,12 +4,12 @@
 //! Runs on the control runtime. It does no disk I/O, and takes no lock that is held across disk I/O. It sleeps while
 //! the disks are idle and the controller responds.
 
-use crate::controller::Notice;
-use crate::node::Node;
-use crate::replica::blocking::regular_workers;
-use crate::time;
 use ottla_net::task::boxed;
+use ottla_net::time;
 use ottla_replication::progress::{Pace, SAMPLE_INTERVAL_MS, Sample, Verdict, Watchdog};
+use ottla_server::node::Node;
+use ottla_server::quorum::Notice;
+use ottla_server::replica::blocking::regular_workers;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;

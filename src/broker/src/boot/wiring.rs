@@ -9,40 +9,40 @@ use super::metadata_source::MetadataSource;
 use super::options::Options;
 use super::publisher::Publisher;
 use super::registration::Registration;
-use crate::controller::observer::ObserverThread;
-use crate::controller::thread::{ControllerThread, QuorumStart};
-use crate::controller::{ControllerHandle, MetadataCache, Notice};
-use crate::coordinator::{Brokers, GroupCoordinators, Host, Schemas, ShareCoordinators, Transactions, in_load_order};
-use crate::limits::budget::Budget;
-use crate::limits::connection_limits::{ConnectionCounts, ConnectionLimits};
-use crate::limits::quotas::Quotas;
-use crate::node::Node;
-use crate::node::config::NodeConfig;
-use crate::node::configs::DynamicMaps;
-use crate::node::controls::Controls;
-use crate::node::lifecycle::SharedLifecycle;
-use crate::node::observer::{self, Observer};
-use crate::node::progress::Progress;
-use crate::node::testing::Testing;
-use crate::remote::{self, RemoteLogManager};
-use crate::replica::ReplicaManager;
-use crate::replica::effects::EffectRunner;
-use crate::replica::fetchers::Fetchers;
-use crate::replica::manager::Parts;
-use crate::replica::watched::{Disks, awaited};
-use crate::security::Security;
-use crate::server::listeners::Listeners;
-use crate::telemetry::metrics::Metrics;
-use crate::time;
 use ottla_base::clock::{Clock, Now, Skipped, SkippingClock};
 use ottla_base::rng::Rng;
-use ottla_base::storage::Storage;
 use ottla_base::sync::Mutex;
+use ottla_disk::Storage;
+use ottla_net::time;
 use ottla_registry::machine::RegistryConfig;
 use ottla_registry::settings::CompatibilityLevel;
 use ottla_replication::broker_lifecycle::BrokerLifecycle;
 use ottla_replication::fetch_session::{self, FetchSessions};
 use ottla_replication::share_partition::sessions as share_sessions;
+use ottla_server::access::Security;
+use ottla_server::limits::budget::Budget;
+use ottla_server::limits::connection_limits::{ConnectionCounts, ConnectionLimits};
+use ottla_server::limits::quotas::Quotas;
+use ottla_server::network::listeners::Listeners;
+use ottla_server::node::Node;
+use ottla_server::node::config::NodeConfig;
+use ottla_server::node::configs::DynamicMaps;
+use ottla_server::node::lifecycle::SharedLifecycle;
+use ottla_server::node::progress::Progress;
+use ottla_server::quorum::observer::ObserverThread;
+use ottla_server::quorum::thread::{ControllerThread, QuorumStart};
+use ottla_server::quorum::{ControllerHandle, MetadataCache, Notice};
+use ottla_server::remote::{self, RemoteLogManager};
+use ottla_server::replica::ReplicaManager;
+use ottla_server::replica::effects::EffectRunner;
+use ottla_server::replica::fetchers::Fetchers;
+use ottla_server::replica::manager::Parts;
+use ottla_server::replica::watched::{Disks, awaited};
+use ottla_server::shards::{Brokers, GroupCoordinators, Host, Schemas, ShareCoordinators, Transactions, in_load_order};
+use ottla_server::telemetry::metrics::Metrics;
+use ottla_server::testing::state::Testing;
+use ottla_server::testing::state::controls::Controls;
+use ottla_server::testing::state::observer::{self, Observer};
 use ottla_store::Store;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc;
@@ -130,7 +130,7 @@ impl Wiring<'_> {
             dirs: self.dirs.dirs.clone(),
             metadata_dir: self.dirs.metadata_dir.clone(),
             config: config.broker.clone(),
-            tail_cache_bytes: config.broker.memory_plan().tail_cache_bytes(crate::limits::cores()),
+            tail_cache_bytes: config.broker.memory_plan().tail_cache_bytes(ottla_server::limits::cores()),
             effects: Arc::clone(effects),
             rng: self.rng.fork(),
         };
@@ -238,7 +238,7 @@ impl Wiring<'_> {
             budget: Budget::lowered(config.memory_plan().request_bytes(), budget_bytes),
             peer_budget: Budget::new(config.memory_plan().peer_request_bytes()),
             verification_budget: Budget::new(config.memory_plan().request_bytes() / VERIFICATION_BUDGET_DIVISOR),
-            spill_file: crate::node::spill_file::SpillFile::new(Arc::clone(&replicas)),
+            spill_file: ottla_server::node::spill_file::SpillFile::new(Arc::clone(&replicas)),
             connections: ConnectionCounts::new(limits.clone()),
             controller_connections: ConnectionCounts::new(limits),
             security: Arc::clone(&self.security),
@@ -259,7 +259,7 @@ impl Wiring<'_> {
                 config.memory_plan().fetch_session_bytes() / fetch_session::PARTITION_BYTES,
                 self.rng.fork(),
             ),
-            shares: crate::node::shares::Shares::new(&config, share_partitions_max),
+            shares: ottla_server::node::shares::Shares::new(&config, share_partitions_max),
             rng: Mutex::new(self.rng.fork()),
             metrics: Arc::clone(&self.metrics),
             serves: AtomicBool::new(false),

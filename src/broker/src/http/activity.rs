@@ -5,11 +5,11 @@
 
 use super::diagnoses::gather;
 use super::{HttpResult, Rejection, User};
-use crate::node::Node;
-use crate::server::handlers::observations::Part;
 use ottla_diagnostics::Coverage;
 use ottla_diagnostics::activity::{Facts, Scope, Visible, summarize};
 use ottla_metadata::acl::{Operation, Resource};
+use ottla_server::handlers::observations::Part;
+use ottla_server::node::Node;
 use serde_json::json;
 use std::sync::Arc;
 

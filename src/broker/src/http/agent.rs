@@ -11,8 +11,6 @@
 use super::binding::{Acceptor, single_request};
 use super::guard::{Hosts, RejectedRequest};
 use super::{Bound, Rejection, Response, json};
-use crate::node::Node;
-use crate::replica::recovery::Remaining;
 use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
@@ -20,6 +18,8 @@ use ottla_net::task::boxed;
 use ottla_net::transport::Transport;
 use ottla_replication::broker_lifecycle::Phase;
 use ottla_security::tls;
+use ottla_server::node::Node;
+use ottla_server::replica::recovery::Remaining;
 use serde_json::{Value, json};
 use std::io;
 use std::net::SocketAddr;

@@ -3,11 +3,11 @@
 //! A host means the same as in Kafka's `listeners`: `0.0.0.0` covers IPv4 and IPv6, and a name covers all its addresses.
 
 use super::guard::Hosts;
-use crate::server::listeners::{bind_addresses, bind_host};
-use crate::time;
 use hyper::server::conn::http1;
 use ottla_net::task::boxed;
+use ottla_net::time;
 use ottla_os::socket::{SocketOptions, connectable, is_port_taken, listen};
+use ottla_server::network::listeners::{bind_addresses, bind_host};
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! Lists this node's replicas that have lost offsets, from their published views and without waiting for a partition.
 
-use crate::node::Node;
+use ottla_server::node::Node;
 use ottla_storage::log::LostOffsets;
 use std::sync::Arc;
 

@@ -4,14 +4,14 @@
 //! client id only if it may describe the client's group or the cluster.
 
 use super::{HttpResult, Rejection, User};
-use crate::node::Node;
-use crate::node::observer::ClientConnections;
-use crate::server::handlers::observations::{self, Part};
-use crate::time;
 use ottla_diagnostics::{Cases, ClientIds, Coverage, Diagnosis, Id, Observations, Subject};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_net::task::boxed;
+use ottla_net::time;
 use ottla_protocol::api::PEER;
+use ottla_server::handlers::observations::{self, Part};
+use ottla_server::node::Node;
+use ottla_server::testing::state::observer::ClientConnections;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! The APIs and errors that a fault can have. The test controls check them, and the web UI offers them.
 
-use crate::server::registry::APIS;
+use crate::apis::APIS;
 use ottla_base::errors::KafkaError;
 use ottla_protocol::api::Listener;
 

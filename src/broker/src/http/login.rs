@@ -4,17 +4,17 @@
 //! its credentials, so a changed or removed password takes effect immediately.
 
 use super::{HttpResult, Rejection};
-use crate::node::Node;
-use crate::security::authorization::{Audit, Caller, OneLine};
-use crate::security::listeners::Guard;
-use crate::telemetry::request_log::shortened;
-use crate::time;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{HeaderMap, StatusCode};
 use ottla_metadata::acl::{Operation, Principal, Resource};
+use ottla_net::time;
 use ottla_security::sasl::Mechanism;
+use ottla_server::access::authorization::{Audit, Caller, OneLine};
+use ottla_server::access::listeners::Guard;
+use ottla_server::node::Node;
+use ottla_server::telemetry::request_log::shortened;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::Semaphore;

@@ -6,8 +6,6 @@
 use super::fields::{invalid, unknown};
 use super::serializer::{Schema, Times};
 use super::{Fields, HttpResult, Rejection, serializer};
-use crate::limits::waits::timeout_ms;
-use crate::node::Node;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ottla_base::errors::{ApiError, KafkaError};
@@ -17,6 +15,8 @@ use ottla_client::text;
 use ottla_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use ottla_protocol::messages::{ProduceRequest, ProduceResponse};
 use ottla_record::batch::{BatchBuilder, Record};
+use ottla_server::limits::waits::timeout_ms;
+use ottla_server::node::Node;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use std::sync::Arc;

@@ -7,12 +7,12 @@
 use super::binding::{Acceptor, single_request};
 use super::guard::{Hosts, RejectedRequest};
 use super::{Bound, Response, read_body, text};
-use crate::node::{Node, redpanda};
 use hyper::body::Incoming;
 use hyper::header::USER_AGENT;
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use ottla_net::task::boxed;
+use ottla_server::node::{Node, redpanda};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;

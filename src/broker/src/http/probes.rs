@@ -2,11 +2,11 @@
 
 use super::corruption::corrupt_replicas;
 use super::reader::Reader;
-use crate::node::Node;
 use hyper::StatusCode;
 use ottla_metadata::acl::Resource;
 use ottla_replication::broker_lifecycle::Phase;
 use ottla_replication::progress::Pace;
+use ottla_server::node::Node;
 use std::sync::atomic::Ordering;
 
 /// An alias of `/ready`, for health checks written for Redpanda.

@@ -5,10 +5,10 @@
 
 use super::HttpResult;
 use super::login::{Endpoint, Logins, User, admits_anonymous};
-use crate::node::Node;
 use hyper::HeaderMap;
 use hyper::header::AUTHORIZATION;
 use ottla_metadata::acl::{Operation, Resource};
+use ottla_server::node::Node;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -4,10 +4,10 @@
 use super::probes;
 use super::reader::Reader;
 use crate::http::{self, Response};
-use crate::node::Node;
 use hyper::StatusCode;
 use ottla_metadata::acl::Resource;
 use ottla_metadata::image::MetadataImage;
+use ottla_server::node::Node;
 use serde_json::{Value, json};
 
 const BROKERS: &str = "/v1/brokers";

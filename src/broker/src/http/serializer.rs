@@ -1,12 +1,12 @@
 //! Finds the schema for a key or value, and uses it to encode JSON in Confluent's wire format.
 
 use super::{Fields, HttpResult, Rejection};
-use crate::node::Node;
-use crate::server::schema_registry::calls;
 use ottla_base::work_memory::{self, Reservation};
 use ottla_registry::Invalid;
 use ottla_registry::call::Call;
 use ottla_registry::parsed::Parsed;
+use ottla_server::node::Node;
+use ottla_server::schema_registry::calls;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use std::sync::Arc;

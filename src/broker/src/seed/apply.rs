@@ -12,17 +12,17 @@ use super::register::register;
 use super::restore::{Filled, restore};
 use super::subjects;
 use super::write::{Progress, Writer, progress};
-use crate::node::Node;
-use crate::node::declared::{Seed, Topic};
-use crate::time::{self, Instant};
-use ottla_base::config::table::SEEDING;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
+use ottla_config::table::SEEDING;
 use ottla_metadata::requests::{
     AlterConfigOp, CreatableTopic, CreateTopics, IncrementalAlterConfigs, OpType, Request, Response,
 };
 use ottla_metadata::{ConfigResource, MetadataImage, TopicImage};
 use ottla_net::task::boxed;
+use ottla_net::time::{self, Instant};
+use ottla_server::node::Node;
+use ottla_server::testing::state::seeds::{Seed, Topic};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;

@@ -2,16 +2,16 @@
 
 use super::failure::Failure;
 use super::write::retry;
-use crate::node::Node;
-use crate::node::declared::{CommittedOffset, Topic};
-use crate::server::admin_client::{ask, checked};
-use crate::time::{self, Instant};
+use crate::admin_client::{ask, checked};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_client::text;
+use ottla_net::time::{self, Instant};
 use ottla_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use ottla_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use ottla_protocol::messages::{OffsetCommitRequest, OffsetFetchRequest};
+use ottla_server::node::Node;
+use ottla_server::testing::state::seeds::{CommittedOffset, Topic};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;

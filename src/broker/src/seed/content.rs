@@ -1,11 +1,11 @@
 //! Collects the validated records of a topic in a spool, and computes the checksums of its declaration.
 
-use crate::node::declared::blocks::BlockWriter;
-use crate::node::declared::entry::Entry;
-use crate::node::declared::spool::Spool;
-use crate::node::declared::{Content, Topic};
 use bytes::BufMut;
-use ottla_base::config::BrokerConfig;
+use ottla_config::BrokerConfig;
+use ottla_server::testing::state::seeds::blocks::BlockWriter;
+use ottla_server::testing::state::seeds::entry::Entry;
+use ottla_server::testing::state::seeds::spool::Spool;
+use ottla_server::testing::state::seeds::{Content, Topic};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
@@ -98,7 +98,7 @@ impl Collector {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::declared::entry::Field;
+    use ottla_server::testing::state::seeds::entry::Field;
 
     #[test]
     fn the_checksum_is_that_of_earlier_releases() {

@@ -1,7 +1,7 @@
 //! The errors of reading and validating declarations. Errors of applying them to a cluster are in `failure`.
 
-use ottla_base::config::ConfigError;
 use ottla_base::errors::ApiError;
+use ottla_config::ConfigError;
 use ottla_registry::Invalid;
 use std::fmt::Display;
 use std::io;

@@ -2,8 +2,8 @@
 
 use super::error::{FieldError, LoadError};
 use super::yaml::{Value, hint};
-use crate::node::declared::{CommittedOffset, Topic};
-use ottla_base::config::BrokerConfig;
+use ottla_config::BrokerConfig;
+use ottla_server::testing::state::seeds::{CommittedOffset, Topic};
 
 /// The limit of a string in the records of the offsets topic.
 const NAME_BYTES_MAX: usize = i16::MAX as usize;

@@ -5,13 +5,13 @@
 //! Their JSON and its checksums are a stored format.
 
 use super::failure::Failure;
-use crate::node::Node;
-use crate::node::declared::{Seed, Topic};
-use ottla_base::config::TopicOverrides;
 use ottla_base::ids::uuid_to_text;
+use ottla_config::TopicOverrides;
 use ottla_metadata::notes::{Note, NoteKind};
 use ottla_metadata::requests::{Request, Reset};
 use ottla_metadata::{MetadataImage, TopicImage};
+use ottla_server::node::Node;
+use ottla_server::testing::state::seeds::{Seed, Topic};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

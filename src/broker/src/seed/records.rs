@@ -7,16 +7,16 @@ use super::offsets::KeptOffsets;
 use super::schemas::Encoder;
 use super::text::{Place, Reader};
 use super::yaml::{self, Fields, Kind, Value, json_string};
-use crate::node::declared::entry::{Entry, Field};
-use crate::node::declared::scan;
-use crate::node::declared::{Payload, Record};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use ottla_base::config::TopicSettings;
-use ottla_base::config::topic::TimestampType;
 use ottla_base::typed_time;
+use ottla_config::TopicSettings;
+use ottla_config::topic::TimestampType;
 use ottla_record::batch::{self, BatchBuilder, NO_TIMESTAMP};
 use ottla_record::schema_id::Side;
+use ottla_server::testing::state::seeds::entry::{Entry, Field};
+use ottla_server::testing::state::seeds::scan;
+use ottla_server::testing::state::seeds::{Payload, Record};
 
 /// The allowed fields of a record. `topic` is ignored, so that an export can be loaded, and so is `offset` unless the
 /// topic has `keep_offsets`.

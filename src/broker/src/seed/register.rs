@@ -2,10 +2,10 @@
 
 use super::calls::{self, Purpose, Registered};
 use super::failure::Failure;
-use crate::node::Node;
-use crate::node::declared::Schema;
-use crate::server::schema_registry::calls::respond_at_once;
 use ottla_registry::call::{Call, Reply};
+use ottla_server::node::Node;
+use ottla_server::schema_registry::calls::respond_at_once;
+use ottla_server::testing::state::seeds::Schema;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -8,17 +8,17 @@
 use super::failure::Failure;
 use super::records::bytes_at_most;
 use super::write::{Writer, retry};
-use crate::node::Node;
-use crate::node::declared::Topic;
-use crate::node::declared::blocks::Cursor;
-use crate::server::admin_client::checked;
-use crate::server::handlers::seeded_batches::{self, CHUNK_OFFSETS_MAX, Chunk, FOREIGN_RECORDS};
+use crate::admin_client::checked;
 use bytes::{Buf, Bytes};
-use ottla_base::config::table::SEEDING;
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_config::table::SEEDING;
 use ottla_metadata::TopicImage;
 use ottla_protocol::api::PEER;
 use ottla_record::batch::BatchBuilder;
+use ottla_server::handlers::seeded_batches::{self, CHUNK_OFFSETS_MAX, Chunk, FOREIGN_RECORDS};
+use ottla_server::node::Node;
+use ottla_server::testing::state::seeds::Topic;
+use ottla_server::testing::state::seeds::blocks::Cursor;
 use std::io;
 use std::ops::Range;
 

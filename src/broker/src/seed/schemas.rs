@@ -5,7 +5,6 @@ use super::calls::{self, Registered};
 use super::error::{LoadError, SchemaError};
 use super::text;
 use super::yaml::{Fields, Value, hint};
-use crate::node::declared::{Import, Schema};
 use ottla_registry::Invalid;
 use ottla_registry::call::Reply;
 use ottla_registry::errors::Code;
@@ -13,6 +12,7 @@ use ottla_registry::machine::{Registry, RegistryConfig};
 use ottla_registry::names;
 use ottla_registry::parsed::Parsed;
 use ottla_registry::settings::CompatibilityLevel;
+use ottla_server::testing::state::seeds::{Import, Schema};
 use std::collections::BTreeSet;
 use std::path::Path;
 

@@ -1,7 +1,7 @@
 //! Reads a text file in UTF-8 or UTF-16, with or without a byte order mark, and with any line endings.
 
 use super::error::{Cause, LoadError, SyntaxError};
-use crate::node::declared::scan;
+use ottla_server::testing::state::seeds::scan;
 use std::fmt;
 use std::io::{self, Read};
 use std::path::Path;

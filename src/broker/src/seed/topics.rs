@@ -2,12 +2,12 @@
 
 use super::error::{FieldError, LoadError, TopicError};
 use super::yaml::{Fields, Kind, Value, hint};
-use crate::node::declared::Topic;
-use ottla_base::config::releases::TopicRules;
-use ottla_base::config::schema_validation::SchemaValidation;
-use ottla_base::config::{BrokerConfig, TopicOverrides, TopicSettings, keys, table, topic};
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
+use ottla_config::releases::TopicRules;
+use ottla_config::schema_validation::SchemaValidation;
+use ottla_config::{BrokerConfig, TopicOverrides, TopicSettings, keys, table, topic};
 use ottla_controller::topics::validate_topic_name;
+use ottla_server::testing::state::seeds::Topic;
 
 /// The controller writes at most 10,000 records per request: one for the topic, and one per partition and setting.
 pub const PARTITIONS_MAX: i32 = 9_000;

@@ -18,9 +18,9 @@ use clap::{Args, Subcommand};
 use control::{SOCKET, Stopper};
 use http_ports::{FirstPort, HttpPorts};
 use node::{Node, addresses};
-use ottla_base::config::VOLUME_VARIABLE;
 use ottla_broker::boot::default_dir::{DefaultDir, Kind};
 use ottla_broker::boot::{Signals, ephemeral, write_ready_file};
+use ottla_config::VOLUME_VARIABLE;
 use ottla_os::signal::Signal;
 use ottla_os::{channel, shell};
 use std::collections::BTreeSet;
@@ -324,13 +324,13 @@ async fn start(
     let addresses = addresses(nodes).await?;
     // The nodes log this too, but only to their files.
     if let Some(notice) = crate::build_info::UNOPTIMISED_NOTICE {
-        ottla_tools::errln!("ottla: {notice}");
+        ottla_kafka_tools::errln!("ottla: {notice}");
     }
     let mut warnings = BTreeSet::new();
     for node in nodes {
         warnings.extend(node.lock().await.warnings_about_saved_state().await);
     }
-    warnings.iter().for_each(|warning| ottla_tools::errln!("ottla: {warning}"));
+    warnings.iter().for_each(|warning| ottla_kafka_tools::errln!("ottla: {warning}"));
     for (node, address) in nodes.iter().zip(&addresses) {
         let node = node.lock().await;
         say(&format!("node {} serves on {address}, its directory is {}", node.id, node.dir.display()));

@@ -1,13 +1,13 @@
 //! One node of a development cluster: its process, and the files that show its state.
 
-use ottla_base::config::layers::{DEVELOPMENT_VARIABLE, environment_setting};
-use ottla_base::config::memory::NODES_VARIABLE;
-use ottla_base::storage::lock::{DirLock, LockError};
 use ottla_broker::http::FIRST_SETTINGS_FILE;
 use ottla_broker::http::schema_registry::VARIABLE;
-use ottla_broker::server::listeners::ADDRESS_IN_USE;
+use ottla_config::layers::{DEVELOPMENT_VARIABLE, environment_setting};
+use ottla_config::memory::NODES_VARIABLE;
 use ottla_os::child::{Job, Terminal, has_stopped, spawn_in_job};
+use ottla_os::lock::{DirLock, LockError};
 use ottla_os::signal::Signal;
+use ottla_server::network::listeners::ADDRESS_IN_USE;
 use std::io::{self, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;

@@ -5,8 +5,8 @@
 //! clusters skip the port, but the node can listen on it because both sockets set `SO_REUSEADDR`.
 
 use ottla_base::rng::Rng;
-use ottla_broker::server::listeners::ADDRESS_IN_USE;
 use ottla_os::socket::{REUSES_ADDRESSES, check_overlap, is_port_taken};
+use ottla_server::network::listeners::ADDRESS_IN_USE;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::ops::Range;

@@ -6,8 +6,8 @@ use super::node::{self, Node, per_node_variables};
 use super::ports::{Reservation, consecutive_ports, free_ports};
 use super::saved::{Conflict, Saved};
 use crate::storage_tool::{format_quietly, new_id};
-use ottla_base::config::properties::escape;
 use ottla_broker::boot::{self, Options};
+use ottla_config::properties::escape;
 use std::io;
 use std::path::Path;
 

@@ -5,7 +5,7 @@
 //! move applies to one run, and leaves the nodes' files unchanged.
 
 use super::{NODES_MAX, node};
-use ottla_base::config::properties;
+use ottla_config::properties;
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

@@ -2,8 +2,8 @@
 //!
 //! Advertised addresses are never followed: compose files often advertise one that works only on the host.
 
-use ottla_client::messages::{MetadataRequest, MetadataResponse};
 use ottla_client::{Client, Config, Properties, Request, Result, To};
+use ottla_protocol::messages::{MetadataRequest, MetadataResponse};
 use std::time::Duration;
 
 /// The ports that compose files commonly give to a broker.

@@ -16,7 +16,7 @@ pub fn is_unavailable(command: &str) -> bool {
 
 /// Returns whether this process runs in the image.
 pub fn is_active() -> bool {
-    RUNS_IN_IMAGE && variable(ottla_base::config::VOLUME_VARIABLE).is_some()
+    RUNS_IN_IMAGE && variable(ottla_config::VOLUME_VARIABLE).is_some()
 }
 
 /// Returns the value of an environment variable, unless it is empty.
@@ -31,5 +31,5 @@ fn read_state(path: &str) -> Option<String> {
 
 /// Prints a warning in the format of the image's scripts.
 fn warn(text: &str) {
-    ottla_tools::errln!("WARNING: {text}");
+    ottla_kafka_tools::errln!("WARNING: {text}");
 }

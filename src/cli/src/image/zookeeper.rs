@@ -5,8 +5,8 @@
 //! A file may have several clusters, so a command that can destroy data needs an exact match.
 
 use super::{bootstrap, read_state, variable};
-use ottla_base::config::{SecurityProtocol, host_and_port};
 use ottla_broker::boot::{Options, configuration};
+use ottla_config::{SecurityProtocol, host_and_port};
 use std::time::{Duration, Instant};
 
 const SERVER_VARIABLE: &str = "OTTLA_BOOTSTRAP_SERVER";

@@ -49,7 +49,7 @@ pub async fn run_command(
         }
     }
     if arguments.node.options().strict {
-        command.env(ottla_base::strict::VARIABLE, "1");
+        command.env(ottla_config::strict::VARIABLE, "1");
     }
     if let Some(seeds) = &seeds {
         // Brokers that the command's test packages start are then under chaos too.

@@ -5,10 +5,10 @@
 //! diagnoses are requested, so killing `ottla run` leaves nothing behind.
 
 use ottla_broker::boot::ephemeral;
-use ottla_broker::node::observer::ACTIVITY_EXTENSION;
-use ottla_broker::telemetry::report::Section;
 use ottla_diagnostics::activity::{Facts, Scope, summarize};
 use ottla_diagnostics::{Coverage, Diagnosis, Id, Observations, UnknownId, diagnose};
+use ottla_server::telemetry::report::Section;
+use ottla_server::testing::state::observer::ACTIVITY_EXTENSION;
 use std::io;
 use std::path::PathBuf;
 

@@ -6,7 +6,7 @@
 use super::chaos_report::{TIMEOUT_AFTER_SIGNAL, get_json};
 use super::diagnoses::{SHOWN_MAX, activity_report};
 use crate::chaos_flags::REPORT_PATH;
-use ottla_broker::telemetry::report::Section;
+use ottla_server::telemetry::report::Section;
 use serde_json::Value;
 use std::time::Duration;
 

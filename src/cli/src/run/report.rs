@@ -2,11 +2,11 @@
 //!
 //! Both are read from the logs. This needs neither an admin listener nor authentication, and also covers killed nodes.
 
-use ottla_broker::node::strict_notice;
-use ottla_broker::telemetry::failed_requests::{
+use ottla_server::telemetry::failed_requests::{
     CAUSE_START, CauseText, Digest, KIND_END, LOGGER, RESOLVED_START, Repeated, SUCCESS_START, Successes, is_overcome,
 };
-use ottla_broker::telemetry::report::{Section, WARNINGS_MAX, is_warning, keep_last, split_line};
+use ottla_server::telemetry::report::{Section, WARNINGS_MAX, is_warning, keep_last, split_line};
+use ottla_server::testing::state::strict_notice;
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Read};
 

@@ -41,10 +41,10 @@ pub fn run(line: &[String]) -> Option<ExitCode> {
         SERVER_STOP => server_stop::run(arguments),
         STORAGE => storage_tool::run_as_script(arguments),
         _ if image::is_active() => match image::legacy_flags::apply(name, arguments) {
-            Ok(translated) => ottla_tools::run(name, translated),
+            Ok(translated) => ottla_kafka_tools::run(name, translated),
             Err(error) => fail(&error.to_string()),
         },
-        _ => ottla_tools::run(name, arguments.to_vec()),
+        _ => ottla_kafka_tools::run(name, arguments.to_vec()),
     })
 }
 
@@ -73,7 +73,7 @@ pub fn without_extension(word: &str) -> String {
 
 /// Returns the names of all built-in tools.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    ottla_tools::names().chain([SERVER_START, SERVER_STOP, STORAGE])
+    ottla_kafka_tools::names().chain([SERVER_START, SERVER_STOP, STORAGE])
 }
 
 /// Runs `ottla tools`, which lists the tools or creates links to them.

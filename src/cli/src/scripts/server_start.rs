@@ -3,10 +3,10 @@
 
 use super::{SERVER_START, fail, linked_as};
 use ottla_broker::boot::Options;
+use ottla_kafka_tools::failure::exit_code;
+use ottla_kafka_tools::generated::SERVER_START as SYNTAX;
+use ottla_kafka_tools::jopt;
 use ottla_os::process::spawn_daemon;
-use ottla_tools::failure::exit_code;
-use ottla_tools::generated::SERVER_START as SYNTAX;
-use ottla_tools::jopt;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

@@ -5,7 +5,7 @@
 
 use super::server_start::Arguments;
 use super::{SERVER_START, SERVER_STOP, called, fail, linked_as};
-use ottla_base::config::{ConfigError, Settings, Sources, keys};
+use ottla_config::{ConfigError, Settings, Sources, keys};
 use ottla_os::process::{self, Process};
 use ottla_os::shell::command_name;
 use ottla_os::signal::Signal;

@@ -2,8 +2,8 @@
 //!
 //! Deliberately absent: appenders, layouts, filters and `${…}`.
 
-use ottla_base::config::properties;
-use ottla_broker::telemetry::loggers::PROCESS;
+use ottla_config::properties;
+use ottla_server::telemetry::loggers::PROCESS;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -1,12 +1,13 @@
 //! Describes, creates and deletes ACLs. Types, operations and permissions are given as protocol codes.
 
 use super::check_all;
-use crate::messages::create_acls_request::AclCreation;
-use crate::messages::delete_acls_request::DeleteAclsFilter;
-use crate::messages::{
+use crate::{Client, Error, Result, To, text};
+use ottla_base::errors::codes;
+use ottla_protocol::messages::create_acls_request::AclCreation;
+use ottla_protocol::messages::delete_acls_request::DeleteAclsFilter;
+use ottla_protocol::messages::{
     CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse, DescribeAclsRequest,
 };
-use crate::{Client, Error, Result, To, codes, text};
 
 /// An ACL binding or a filter. In a filter, `None` matches any value.
 #[derive(Clone, Debug)]

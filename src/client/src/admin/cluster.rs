@@ -2,11 +2,12 @@
 
 use super::acls::Authorized;
 use crate::call::MissingTopics;
-use crate::messages::describe_cluster_response::DescribeClusterBroker;
-use crate::messages::{
+use crate::{Client, Error, Node, Result, To};
+use ottla_base::errors::codes;
+use ottla_protocol::messages::describe_cluster_response::DescribeClusterBroker;
+use ottla_protocol::messages::{
     ApiVersionsResponse, DescribeClusterRequest, UnregisterBrokerRequest, UnregisterControllerRequest,
 };
-use crate::{Client, Error, Node, Result, To, codes};
 use std::sync::Arc;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,13 +1,14 @@
 //! The configuration of topics, brokers, loggers, groups and client metrics.
 
 use super::{check_all, missing_result};
-use crate::messages::describe_configs_request::DescribeConfigsResource;
-use crate::messages::describe_configs_response::DescribeConfigsResourceResult;
-use crate::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use crate::messages::{
+use crate::{Client, Error, Result, To, text};
+use ottla_base::errors::codes;
+use ottla_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use ottla_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
+use ottla_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use ottla_protocol::messages::{
     DescribeConfigsRequest, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, ListConfigResourcesRequest,
 };
-use crate::{Client, Error, Result, To, codes, text};
 use std::collections::BTreeMap;
 
 /// The type of a configuration resource, with the codes of Java's `ConfigResource.Type`.

@@ -1,13 +1,16 @@
 //! Describes and alters SCRAM credentials (KIP-554). Mechanisms are given as protocol codes.
 
 use super::check_all;
-use crate::messages::alter_user_scram_credentials_request::{ScramCredentialDeletion, ScramCredentialUpsertion};
-use crate::messages::describe_user_scram_credentials_request::UserName;
-use crate::messages::{
+use crate::{Client, Error, Result, To, text};
+use bytes::Bytes;
+use ottla_base::errors::codes;
+use ottla_protocol::messages::alter_user_scram_credentials_request::{
+    ScramCredentialDeletion, ScramCredentialUpsertion,
+};
+use ottla_protocol::messages::describe_user_scram_credentials_request::UserName;
+use ottla_protocol::messages::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, DescribeUserScramCredentialsRequest,
 };
-use crate::{Client, Error, Result, To, codes, text};
-use bytes::Bytes;
 
 #[derive(Clone, Copy, Debug)]
 pub struct CredentialInfo {

@@ -1,9 +1,9 @@
 //! Deletes records by advancing the log start offset (KIP-107).
 
-use crate::config::millis;
-use crate::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
-use crate::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
+use crate::settings::millis;
 use crate::{Client, Error, Result, TopicPartition, by_topic};
+use ottla_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use ottla_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use std::collections::BTreeMap;
 
 impl Client {

@@ -1,9 +1,9 @@
 //! Triggers partition leader elections (KIP-460).
 
-use crate::config::millis;
-use crate::messages::ElectLeadersRequest;
-use crate::messages::elect_leaders_request::TopicPartitions;
+use crate::settings::millis;
 use crate::{Client, Error, Result, To, TopicPartition, by_topic};
+use ottla_protocol::messages::ElectLeadersRequest;
+use ottla_protocol::messages::elect_leaders_request::TopicPartitions;
 use std::collections::BTreeSet;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

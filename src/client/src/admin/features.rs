@@ -1,9 +1,9 @@
 //! Describes and updates feature levels (KIP-584).
 
-use crate::config::millis;
-use crate::messages::update_features_request::FeatureUpdateKey;
-use crate::messages::{ApiVersionsResponse, UpdateFeaturesRequest};
+use crate::settings::millis;
 use crate::{Client, Error, Result, To, text};
+use ottla_protocol::messages::update_features_request::FeatureUpdateKey;
+use ottla_protocol::messages::{ApiVersionsResponse, UpdateFeaturesRequest};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -2,14 +2,15 @@
 
 use super::{check_all, missing_result};
 use crate::call::MissingTopics;
-use crate::messages::consumer_group_describe_response::Assignment;
-use crate::messages::describe_groups_response::DescribedGroupMember;
-use crate::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
-use crate::messages::{
+use crate::{Client, Error, Node, Result, To, TopicPartition, by_topic, text};
+use ottla_base::errors::codes;
+use ottla_protocol::messages::consumer_group_describe_response::Assignment;
+use ottla_protocol::messages::describe_groups_response::DescribedGroupMember;
+use ottla_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
+use ottla_protocol::messages::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DeleteGroupsRequest, DeleteGroupsResponse,
     DescribeGroupsRequest, DescribeGroupsResponse, ListGroupsRequest, OffsetDeleteRequest,
 };
-use crate::{Client, Error, Node, Result, To, TopicPartition, by_topic, codes, text};
 use ottla_record::generated::consumer_protocol::ConsumerProtocolAssignment;
 use std::collections::BTreeMap;
 

@@ -1,10 +1,10 @@
 //! The log directories of a broker, and moves of replicas between them (KIP-113).
 
-use crate::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
-use crate::messages::describe_log_dirs_request::DescribableLogDirTopic;
-use crate::messages::describe_log_dirs_response::DescribeLogDirsResult;
-use crate::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest};
 use crate::{Client, Error, Result, To, TopicPartition, by_topic, text};
+use ottla_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
+use ottla_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
+use ottla_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
+use ottla_protocol::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest};
 use std::time::Duration;
 
 #[derive(Clone, Debug)]

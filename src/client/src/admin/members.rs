@@ -1,9 +1,10 @@
 //! Removes members from a consumer group without waiting for their sessions to time out (KIP-571).
 
 use super::groups::MemberDescription;
-use crate::messages::LeaveGroupRequest;
-use crate::messages::leave_group_request::MemberIdentity;
-use crate::{Client, Error, Result, To, codes, text};
+use crate::{Client, Error, Result, To, text};
+use ottla_base::errors::codes;
+use ottla_protocol::messages::LeaveGroupRequest;
+use ottla_protocol::messages::leave_group_request::MemberIdentity;
 
 impl Client {
     /// Removes the members. It is not an error if one has already left.

@@ -20,7 +20,8 @@ pub mod tokens;
 pub mod topics;
 pub mod transactions;
 
-use crate::{Call, Client, Error, Result, StrBytes, To, codes};
+use crate::{Call, Client, Error, Result, StrBytes, To};
+use ottla_base::errors::codes;
 
 impl Client {
     /// Prepares a call that only brokers support. Fails if the client is connected to controllers.

@@ -2,13 +2,14 @@
 
 use super::missing_result;
 use crate::error::{is_retriable, name_of};
-use crate::messages::describe_producers_request::TopicRequest;
-pub use crate::messages::describe_producers_response::ProducerState;
-use crate::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
-use crate::messages::{
+use crate::{Client, Error, Result, TopicPartition, by_topic, text};
+use ottla_base::errors::codes;
+use ottla_protocol::messages::describe_producers_request::TopicRequest;
+pub use ottla_protocol::messages::describe_producers_response::ProducerState;
+use ottla_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
+use ottla_protocol::messages::{
     DescribeProducersRequest, DescribeProducersResponse, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
-use crate::{Client, Error, Result, TopicPartition, by_topic, codes, text};
 use std::fmt;
 
 #[derive(Clone, Debug)]

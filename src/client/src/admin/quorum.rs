@@ -1,14 +1,15 @@
 //! Describes the controller quorum, and adds and removes voters (KIP-853).
 
-use crate::config::millis;
-use crate::messages::add_raft_voter_request::Listener;
-use crate::messages::describe_quorum_request::{PartitionData, TopicData};
-use crate::messages::{AddRaftVoterRequest, DescribeQuorumRequest, RemoveRaftVoterRequest};
-use crate::{Client, Error, Result, To, codes, text};
+use crate::settings::millis;
+use crate::{Client, Error, Result, To, text};
+use ottla_base::errors::codes;
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, Uuid};
+use ottla_protocol::messages::add_raft_voter_request::Listener;
+use ottla_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
+use ottla_protocol::messages::{AddRaftVoterRequest, DescribeQuorumRequest, RemoveRaftVoterRequest};
 use std::fmt;
 
-pub use crate::messages::describe_quorum_response::{PartitionData as QuorumState, ReplicaState};
+pub use ottla_protocol::messages::describe_quorum_response::{PartitionData as QuorumState, ReplicaState};
 
 #[derive(Clone, Debug)]
 pub struct Quorum {
@@ -27,7 +28,7 @@ pub struct VoterEndpoint {
 impl fmt::Display for VoterEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let VoterEndpoint { listener, host, port } = self;
-        write!(f, "{listener}://{}", ottla_base::config::host_and_port(host, port))
+        write!(f, "{listener}://{}", ottla_config::host_and_port(host, port))
     }
 }
 

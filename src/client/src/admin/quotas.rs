@@ -1,10 +1,10 @@
 //! Quotas of users, clients and addresses (KIP-546).
 
 use super::check_all;
-use crate::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
-use crate::messages::describe_client_quotas_request::ComponentData;
-use crate::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
 use crate::{Client, Error, Result, To, text};
+use ottla_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
+use ottla_protocol::messages::describe_client_quotas_request::ComponentData;
+use ottla_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
 
 /// A quota entity: pairs of a type (`user`, `client-id` or `ip`) and a name. `None` names the default entity.
 pub type Entity = Vec<(String, Option<String>)>;

@@ -1,9 +1,9 @@
 //! Lists and alters partition reassignments (KIP-455).
 
-use crate::config::millis;
-use crate::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
-use crate::messages::{AlterPartitionReassignmentsRequest, BrokerId, ListPartitionReassignmentsRequest};
+use crate::settings::millis;
 use crate::{Client, Error, Result, To, TopicPartition, by_topic};
+use ottla_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use ottla_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, ListPartitionReassignmentsRequest};
 use std::collections::BTreeMap;
 
 #[derive(Clone, Debug)]

@@ -2,17 +2,18 @@
 
 use super::groups::{GroupDescription, MemberDescription};
 use super::missing_result;
-use crate::messages::alter_share_group_offsets_request::{
+use crate::{Client, Error, Result, To, TopicPartition, by_topic, text};
+use ottla_base::errors::codes;
+use ottla_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
-use crate::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
-use crate::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
-use crate::messages::share_group_describe_response::Member;
-use crate::messages::{
+use ottla_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
+use ottla_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use ottla_protocol::messages::share_group_describe_response::Member;
+use ottla_protocol::messages::{
     AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest,
     DescribeShareGroupOffsetsResponse, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
 };
-use crate::{Client, Error, Result, To, TopicPartition, by_topic, codes, text};
 use std::collections::BTreeMap;
 
 /// A share group's position in a partition. All fields are `None` until the group fetches or its offset is set.

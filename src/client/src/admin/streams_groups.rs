@@ -1,9 +1,10 @@
 //! Describes streams groups (KIP-1071). Listing, deletion and offsets use the same APIs as consumer groups.
 
 use super::missing_result;
-use crate::messages::streams_group_describe_response::{DescribedGroup, Subtopology};
-use crate::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
-use crate::{Client, Error, Node, Result, To, codes, text};
+use crate::{Client, Error, Node, Result, To, text};
+use ottla_base::errors::codes;
+use ottla_protocol::messages::streams_group_describe_response::{DescribedGroup, Subtopology};
+use ottla_protocol::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 
 /// Whether the description includes the topology's nodes (KIP-1331).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,13 +1,13 @@
 //! Manages delegation tokens (KIP-48). A principal is passed as a pair of type and name.
 
-use crate::messages::create_delegation_token_request::CreatableRenewers;
-use crate::messages::describe_delegation_token_request::DescribeDelegationTokenOwner;
-use crate::messages::{
+use crate::{Client, Error, Result, To, text};
+use bytes::Bytes;
+use ottla_protocol::messages::create_delegation_token_request::CreatableRenewers;
+use ottla_protocol::messages::describe_delegation_token_request::DescribeDelegationTokenOwner;
+use ottla_protocol::messages::{
     CreateDelegationTokenRequest, DescribeDelegationTokenRequest, ExpireDelegationTokenRequest,
     RenewDelegationTokenRequest,
 };
-use crate::{Client, Error, Result, To, text};
-use bytes::Bytes;
 
 #[expect(missing_debug_implementations, reason = "it holds a secret")]
 pub struct Token {

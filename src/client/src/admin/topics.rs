@@ -4,21 +4,24 @@ use super::acls::Authorized;
 use super::{check_all, missing_result};
 use crate::call::MissingTopics;
 use crate::cluster::metadata_request;
-use crate::config::millis;
-use crate::messages::create_partitions_request::{CreatePartitionsAssignment, CreatePartitionsTopic};
-use crate::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig};
-use crate::messages::delete_topics_request::DeleteTopicState;
-use crate::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
-use crate::messages::describe_topic_partitions_response::DescribeTopicPartitionsResponsePartition;
-use crate::messages::metadata_response::MetadataResponseTopic;
-use crate::messages::{
+use crate::settings::millis;
+use crate::{Client, Error, Properties, Result, To, text};
+use kafka_protocol::messages::BrokerId;
+use ottla_base::errors::codes;
+use ottla_base::ids::Uuid;
+use ottla_net::time::Instant;
+use ottla_protocol::messages::create_partitions_request::{CreatePartitionsAssignment, CreatePartitionsTopic};
+use ottla_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
+use ottla_protocol::messages::delete_topics_request::DeleteTopicState;
+use ottla_protocol::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
+use ottla_protocol::messages::describe_topic_partitions_response::DescribeTopicPartitionsResponsePartition;
+use ottla_protocol::messages::metadata_response::MetadataResponseTopic;
+use ottla_protocol::messages::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest,
     DeleteTopicsResponse, DescribeTopicPartitionsRequest,
 };
-use crate::{Client, Error, Properties, Result, To, codes, text};
-use kafka_protocol::messages::BrokerId;
-use ottla_base::ids::Uuid;
-use ottla_net::time::Instant;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The default page size of Java's `DescribeTopicsOptions`.

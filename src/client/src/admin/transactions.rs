@@ -1,12 +1,13 @@
 //! Lists, describes and forcibly terminates transactions at their coordinators (KIP-664).
 
 use super::missing_result;
-use crate::config::millis;
 use crate::error::name_of;
-use crate::messages::{
+use crate::settings::millis;
+use crate::{Client, Error, Result, To, TopicPartition, text};
+use ottla_base::errors::codes;
+use ottla_protocol::messages::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, InitProducerIdRequest, ListTransactionsRequest,
 };
-use crate::{Client, Error, Result, To, TopicPartition, codes, text};
 
 /// Selects the transactions to list. The default filter matches every transaction.
 #[derive(Clone, Debug, Default)]

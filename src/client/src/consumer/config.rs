@@ -3,11 +3,12 @@
 use super::Start;
 use super::assignor::Assignor;
 use crate::call::MissingTopics;
-use crate::config::Keys;
-use crate::{Config, Error, Isolation, Properties, Result, codes};
-use ottla_base::config::Type;
-use ottla_base::config::def::Validator;
-use ottla_base::config::value::iso_duration_nanos;
+use crate::settings::Keys;
+use crate::{Config, Error, Isolation, Properties, Result};
+use ottla_base::errors::codes;
+use ottla_config::Type;
+use ottla_config::def::Validator;
+use ottla_config::value::iso_duration_nanos;
 use std::time::Duration;
 
 #[derive(Clone, Debug)]
@@ -59,7 +60,7 @@ const NOT_FOR_SHARE_GROUPS: [&str; 10] = [
 
 impl ConsumerConfig {
     pub fn new(properties: &Properties) -> Result<ConsumerConfig> {
-        let properties = &crate::config::resolved(properties)?;
+        let properties = &crate::settings::resolved(properties)?;
         ConsumerConfig::read(Keys(properties), has_new_protocol, "Consumer")?
             .with_addresses(properties)
             .map_err(construction_error)
@@ -68,7 +69,7 @@ impl ConsumerConfig {
     /// Parses the properties as `ShareConsumerConfig` does.
     pub fn for_share_group(properties: &Properties) -> Result<ConsumerConfig> {
         const MODE: &str = "share.acquire.mode";
-        let properties = &crate::config::resolved(properties)?;
+        let properties = &crate::settings::resolved(properties)?;
         let keys = Keys(properties);
         let set = Vec::from_iter(NOT_FOR_SHARE_GROUPS.into_iter().filter(|key| keys.text(key).is_some()));
         if !set.is_empty() {

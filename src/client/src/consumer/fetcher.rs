@@ -8,12 +8,13 @@
 
 use super::unread::{Position, Unread};
 use super::{ConsumerConfig, Start, Visit};
-use crate::config::millis;
 use crate::layout::{Layout, Leader};
-use crate::messages::fetch_request::{FetchPartition, FetchTopic};
-use crate::messages::{FetchRequest, FetchResponse};
-use crate::{Client, Committed, Error, ListedOffset, Result, To, TopicPartition, by_topic, codes};
+use crate::settings::millis;
+use crate::{Client, Committed, Error, ListedOffset, Result, To, TopicPartition, by_topic};
 use ottla_base::clock::{Clock, SystemClock};
+use ottla_base::errors::codes;
+use ottla_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use ottla_protocol::messages::{FetchRequest, FetchResponse};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::task::JoinSet;

@@ -7,20 +7,21 @@
 use super::ConsumerConfig;
 use super::assignor::Assignor;
 use super::heartbeats::Heartbeats;
-use crate::config::millis;
 use crate::layout::Layout;
-use crate::messages::join_group_request::JoinGroupRequestProtocol;
-use crate::messages::sync_group_request::SyncGroupRequestAssignment;
-use crate::messages::{
-    HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
-    SyncGroupResponse,
-};
-use crate::{Call, Client, Committed, Error, Member, Result, To, TopicPartition, by_topic, codes, text};
+use crate::settings::millis;
+use crate::{Call, Client, Committed, Error, Member, Result, To, TopicPartition, by_topic, text};
 use bytes::Bytes;
+use ottla_base::errors::codes;
 use ottla_base::ids::{random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
 use ottla_base::wire::WireError;
 use ottla_net::time;
+use ottla_protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use ottla_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
+use ottla_protocol::messages::{
+    HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
+    SyncGroupResponse,
+};
 use ottla_record::generated::consumer_protocol::{
     ConsumerProtocolAssignment as Assignment, ConsumerProtocolAssignmentTopicPartition as Assigned,
     ConsumerProtocolSubscription as Subscription, ConsumerProtocolSubscriptionTopicPartition as Owned,

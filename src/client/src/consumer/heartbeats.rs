@@ -4,12 +4,13 @@
 //! Every heartbeat is a full request, so every response includes the assignment and a lost response is harmless.
 
 use super::ConsumerConfig;
-use crate::config::millis;
-use crate::messages::consumer_group_heartbeat_request::TopicPartitions;
-use crate::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
-use crate::{Client, Error, Member, Result, To, TopicPartition, by_topic, codes, text};
+use crate::settings::millis;
+use crate::{Client, Error, Member, Result, To, TopicPartition, by_topic, text};
+use ottla_base::errors::codes;
 use ottla_base::ids::Uuid;
 use ottla_net::time;
+use ottla_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
+use ottla_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;

@@ -21,11 +21,12 @@ pub use unread::{Position, Unread};
 
 use crate::layout::{Layout, MetadataRefresher};
 use crate::offsets::Stability;
-use crate::{Client, Error, Result, TopicPartition, codes};
+use crate::{Client, Error, Result, TopicPartition};
 use fetcher::Fetcher;
 use group::Group;
+use ottla_base::errors::codes;
 use ottla_base::ids::is_internal_topic;
-use ottla_base::pattern::Pattern;
+use ottla_java::pattern::Pattern;
 use ottla_net::time::{self, Instant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;

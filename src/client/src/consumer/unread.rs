@@ -4,9 +4,9 @@
 //! a control record or a hidden aborted record.
 
 use super::{ConsumerConfig, ConsumerRecord, Visit};
-use crate::messages::fetch_response::PartitionData;
 use crate::{Error, Isolation, Result, TopicPartition};
 use bytes::{Buf, Bytes};
+use ottla_protocol::messages::fetch_response::PartitionData;
 use ottla_record::batch::{
     BatchError, BatchHeader, MAX_DECOMPRESSED_BYTES, RECORDS_OFFSET, legacy, records, stored_batches, verify_stored_crc,
 };

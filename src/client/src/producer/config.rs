@@ -1,10 +1,10 @@
 //! The properties of a producer, as `ProducerConfig` reads them.
 
 use super::partitioner::Strategy;
-use crate::config::Keys;
+use crate::settings::Keys;
 use crate::{Config, Error, Properties, Result};
-use ottla_base::config::Type;
-use ottla_base::config::def::{Number, Validator};
+use ottla_config::Type;
+use ottla_config::def::{Number, Validator};
 use ottla_record::compression::Compression;
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ pub struct ProducerConfig {
 
 impl ProducerConfig {
     pub fn new(properties: &Properties) -> Result<ProducerConfig> {
-        let keys = Keys(&crate::config::resolved(properties)?);
+        let keys = Keys(&crate::settings::resolved(properties)?);
         keys.require("bootstrap.servers")?;
         keys.reject("interceptor.classes", "Ottla's tools cannot load Java classes.")?;
         let mut config = ProducerConfig {

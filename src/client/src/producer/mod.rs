@@ -17,8 +17,9 @@ mod transaction;
 pub use config::ProducerConfig;
 pub use ottla_record::batch::Record;
 
-use crate::{Client, Error, Result, codes};
+use crate::{Client, Error, Result};
 use accumulator::Accumulator;
+use ottla_base::errors::codes;
 use ottla_base::rng::Rng;
 use ottla_net::time::{self, Instant};
 use ottla_record::batch::RECORD_BATCH_OVERHEAD;

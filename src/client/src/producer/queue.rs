@@ -7,8 +7,9 @@
 //! - With transactions, epochs come from the coordinator alone.
 
 use super::{ProducerConfig, Receipt};
-use crate::{Backoff, Error, Result, codes};
+use crate::{Backoff, Error, Result};
 use bytes::Bytes;
+use ottla_base::errors::codes;
 use ottla_net::time::Instant;
 use ottla_record::batch::{BatchBuilder, BatchHeader, RECORDS_OFFSET, Record, increment_sequence, records};
 use ottla_record::compression::Compression;

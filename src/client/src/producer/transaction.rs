@@ -7,9 +7,12 @@
 use super::accumulator::{Accumulator, BatchRef};
 use super::queue::ProducerIdAndEpoch;
 use super::{Producer, Shared};
-use crate::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
-use crate::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, EndTxnRequest, InitProducerIdRequest};
-use crate::{Call, Error, Result, To, codes, text};
+use crate::{Call, Error, Result, To, text};
+use ottla_base::errors::codes;
+use ottla_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
+use ottla_protocol::messages::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, EndTxnRequest, InitProducerIdRequest,
+};
 use std::collections::BTreeSet;
 
 /// The highest Produce and EndTxn versions of the old transaction protocol, before `transaction.version` 2. A broker

@@ -1,18 +1,21 @@
 //! Mock brokers 0 and 1 with a topic `t`. They respond as Kafka does, unless a test's script overrides the response.
 
-use crate::messages::api_versions_response::ApiVersion;
-use crate::messages::fetch_response::{AbortedTransaction, FetchableTopicResponse, PartitionData};
-use crate::messages::join_group_response::JoinGroupResponseMember;
-use crate::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
-use crate::messages::metadata_response::{MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic};
-use crate::messages::offset_fetch_response::{OffsetFetchResponsePartition, OffsetFetchResponseTopic};
-use crate::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
-use crate::messages::*;
-use crate::{Properties, Request, codes, text};
+use crate::{Properties, Request, text};
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, Encodable};
+use ottla_base::errors::codes;
 use ottla_protocol::api::{APIS, Api};
 use ottla_protocol::frame::finish_frame;
+use ottla_protocol::messages::api_versions_response::ApiVersion;
+use ottla_protocol::messages::fetch_response::{AbortedTransaction, FetchableTopicResponse, PartitionData};
+use ottla_protocol::messages::join_group_response::JoinGroupResponseMember;
+use ottla_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
+use ottla_protocol::messages::metadata_response::{
+    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use ottla_protocol::messages::offset_fetch_response::{OffsetFetchResponsePartition, OffsetFetchResponseTopic};
+use ottla_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
+use ottla_protocol::messages::*;
 use ottla_record::batch::{BatchHeader, BatchPatch, RECORDS_OFFSET, records};
 use ottla_record::compression::decompress;
 use parking_lot::Mutex;

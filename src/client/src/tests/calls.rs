@@ -3,10 +3,11 @@
 use super::brokers::{Brokers, Reply, oldest};
 use super::{properties, with_timeout};
 use crate::consumer::ConsumerConfig;
-use crate::messages::{HeartbeatRequest, HeartbeatResponse, MetadataRequest};
 use crate::producer::ProducerConfig;
-use crate::{Client, Config, Error, Isolation, To, TopicPartition, codes};
+use crate::{Client, Config, Error, Isolation, To, TopicPartition};
 use bytes::Bytes;
+use ottla_base::errors::codes;
+use ottla_protocol::messages::{HeartbeatRequest, HeartbeatResponse, MetadataRequest};
 use std::time::Duration;
 use tokio::net::TcpSocket;
 use tokio::sync::Notify;

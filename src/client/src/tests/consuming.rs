@@ -3,10 +3,11 @@
 use super::brokers::{Brokers, MockCluster, Received, Reply, joined, oldest};
 use super::with_timeout;
 use crate::consumer::{Consumer, ConsumerConfig, ConsumerRecord, Source, Start};
-use crate::messages::fetch_response::AbortedTransaction;
-use crate::messages::{HeartbeatResponse, JoinGroupRequest};
-use crate::{Result, TopicPartition, codes, text};
+use crate::{Result, TopicPartition, text};
 use bytes::Bytes;
+use ottla_base::errors::codes;
+use ottla_protocol::messages::fetch_response::AbortedTransaction;
+use ottla_protocol::messages::{HeartbeatResponse, JoinGroupRequest};
 use ottla_record::batch::BatchBuilder;
 use ottla_record::compression::{Compression, CompressionType};
 use ottla_record::control::ControlRecordType;

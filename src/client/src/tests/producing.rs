@@ -2,8 +2,9 @@
 
 use super::brokers::{Brokers, MockCluster, Received, Reply, oldest};
 use super::with_timeout;
+use crate::Error;
 use crate::producer::{Producer, ProducerConfig, Receipt, Record};
-use crate::{Error, codes};
+use ottla_base::errors::codes;
 use ottla_base::rng::Rng;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

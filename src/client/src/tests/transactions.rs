@@ -3,13 +3,14 @@
 use super::brokers::{Brokers, MockCluster, Received, Reply, api_versions};
 use super::producing::{random_faults, written};
 use super::with_timeout;
-use crate::messages::add_partitions_to_txn_response::{
+use crate::producer::{Producer, ProducerConfig, Record};
+use crate::{Result, text};
+use ottla_base::errors::codes;
+use ottla_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult,
 };
-use crate::messages::api_versions_response::FinalizedFeatureKey;
-use crate::messages::*;
-use crate::producer::{Producer, ProducerConfig, Record};
-use crate::{Result, codes, text};
+use ottla_protocol::messages::api_versions_response::FinalizedFeatureKey;
+use ottla_protocol::messages::*;
 use std::collections::BTreeSet;
 
 const TRANSACTIONS: u64 = 4;

@@ -8,7 +8,7 @@ use crate::raft::batches::{self, BatchCodecError, Payload};
 use crate::raft::isr_history;
 use crate::raft::voters::VoterSet;
 use bytes::{Bytes, BytesMut};
-use ottla_base::storage::{OpenMode, Storage};
+use ottla_disk::{OpenMode, Storage};
 use ottla_metadata::snapshot::IsrHistory;
 use ottla_metadata::{MetadataImage, VersionedRecord};
 use ottla_record::batch::verify_crc;

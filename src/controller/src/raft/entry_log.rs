@@ -12,8 +12,8 @@
 use crate::raft::wire::{entry_type_from, entry_type_number};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_base::ids::Uuid;
-use ottla_base::storage::{File, OpenMode, Storage};
 use ottla_base::wire::{CLASSIC, Reader, Sink, Source, WireError};
+use ottla_disk::{File, OpenMode, Storage};
 use raft::eraftpb::Entry;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -553,7 +553,7 @@ fn decode_record(body: &[u8]) -> Result<Record, WireError> {
 mod tests {
     use super::*;
     use ottla_base::rng::Rng;
-    use ottla_base::storage::{DiskStorage, SimStorage, SyncMode};
+    use ottla_disk::{DiskStorage, SimStorage, SyncMode};
 
     fn entry(index: u64, term: u64, data: &'static [u8]) -> Entry {
         Entry { index, term, data: Bytes::from_static(data), ..Entry::default() }

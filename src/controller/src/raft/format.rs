@@ -11,7 +11,7 @@ use crate::raft::recovery::RecoveryError;
 use crate::raft::voters::VoterSet;
 use ottla_base::clock::Now;
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use ottla_metadata::VersionedRecord;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};

@@ -19,7 +19,7 @@ use crate::raft::snapshot::{self, Received};
 use crate::raft::wire::PeerSnapshot;
 use bytes::{Buf, Bytes};
 use ottla_base::clock::Now;
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;

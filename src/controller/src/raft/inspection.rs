@@ -11,7 +11,7 @@ use crate::raft::inheritance;
 use crate::raft::observer::{complete_batches, missing};
 use crate::raft::recovery::{RecoveryError, Replayed};
 use crate::raft::voters::VoterSet;
-use ottla_base::storage::{File, OpenMode, Storage};
+use ottla_disk::{File, OpenMode, Storage};
 use ottla_metadata::MetadataImage;
 use ottla_record::batch::{BatchError, BatchHeader};
 use std::io;

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_base::ids::METADATA_TOPIC_ID;
 use ottla_base::rng::Rng;
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use ottla_storage::log::{FlushToken, LogConfig, LogEffect, LogSnapshot, OpenParams, TailCache};
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
@@ -231,7 +231,7 @@ impl MetadataLog for KafkaMetadataLog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ottla_base::storage::SimStorage;
+    use ottla_disk::SimStorage;
     use ottla_record::batch::BatchBuilder;
 
     #[test]

@@ -43,7 +43,7 @@ pub(super) use membership::{conf_state, raft_id};
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
 use ottla_base::invariant::Violation;
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use ottla_record::batch::BatchHeader;
 use ottla_record::control::ControlRecord;
 use ottla_record::generated::control::{LeaderChangeMessage, LeaderChangeMessageVoter};

@@ -30,7 +30,7 @@ use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_base::rng::Rng;
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use ottla_metadata::{Changes, MetadataImage};
 use ottla_record::batch::BatchHeader;
 use ottla_storage::log::{LogError, OffsetAndEpoch};

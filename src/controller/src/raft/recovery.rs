@@ -18,7 +18,7 @@ use crate::raft::store::{Store, batch_of};
 use crate::raft::voters::{ControlState, Voter, VoterSet};
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use ottla_metadata::features::KRAFT_VERSION_RANGE;
 use ottla_metadata::{ApplyError, MetadataLoader, Provenance};
 use ottla_record::batch::BatchHeader;

@@ -28,7 +28,7 @@ use crate::raft::voters::{ControlState, VoterSet};
 use ottla_base::clock::Now;
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_base::rng::Rng;
-use ottla_base::storage::{Storage, copy_file};
+use ottla_disk::{Storage, copy_file};
 use ottla_metadata::partition::NO_LEADER;
 use ottla_metadata::{MetadataImage, PartitionRegistration};
 use ottla_record::generated::metadata::{AbortTransactionRecord, MetadataRecord};

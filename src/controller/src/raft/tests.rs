@@ -20,14 +20,15 @@ use super::voters::{Voter, VoterSet};
 use super::wire::{MessageKind, PeerMessage, VoterStatus};
 use crate::activation::{bootstrap_records, bootstrap_records_of};
 use crate::core::{ControllerCore, ControllerError, CoreParams, Outputs, SnapshotConfig};
-use crate::requests::*;
 use crate::{ConfigSchema, ControllerConfig, Request, Response};
 use ottla_base::clock::Now;
-use ottla_base::config::{BrokerConfig, Settings};
 use ottla_base::ids::{Uuid, uuid_from_text};
 use ottla_base::rng::Rng;
-use ottla_base::storage::{Storage, sim::SimStorage};
+use ottla_config::{BrokerConfig, Settings};
+use ottla_disk::Storage;
+use ottla_disk::sim::SimStorage;
 use ottla_metadata::features::{KRAFT_VERSION, supported_features};
+use ottla_metadata::requests::*;
 use ottla_metadata::{Endpoint, MetadataImage, VersionRange};
 use ottla_record::batch::BatchHeader;
 use ottla_record::control::ControlRecord;
@@ -498,7 +499,7 @@ fn a_sole_voter_starts_from_its_metadata_log_when_its_raft_file_is_corrupt() {
     let (log, raft) = (dir.join("00000000000000000000.log"), dir.join(&file.name));
     let bytes = storage.read(&log).unwrap();
     let (_, last) = ottla_record::batch::stored_batches(&bytes).flatten().last().unwrap();
-    storage.open(&log, ottla_base::storage::OpenMode::ReadWrite).unwrap().set_len(last.start as u64).unwrap();
+    storage.open(&log, ottla_disk::OpenMode::ReadWrite).unwrap().set_len(last.start as u64).unwrap();
     storage.flip_bit(&raft, file.len / 3, 3).unwrap();
     for run_number in [1, 2] {
         let rejection = run_voter(&storage, &schema, false, run_number, 10, &mut acknowledged).unwrap_err().to_string();
@@ -1127,7 +1128,7 @@ fn a_sole_voter_keeps_a_corrupt_raft_file_that_has_newer_changes_of_a_later_term
         let (_, last) = ottla_record::batch::stored_batches(&bytes).flatten().last().unwrap();
         let (log_end, flipped) =
             if is_log_shorter { (log_end, raft_end + 4) } else { (last.start as u64, raft_end - 1) };
-        storage.open(&log, ottla_base::storage::OpenMode::ReadWrite).unwrap().set_len(log_end).unwrap();
+        storage.open(&log, ottla_disk::OpenMode::ReadWrite).unwrap().set_len(log_end).unwrap();
         storage.flip_bit(&raft, flipped, 3).unwrap();
         let corrupt = storage.read(&raft).unwrap();
         for _ in 0..2 {

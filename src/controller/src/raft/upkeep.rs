@@ -18,7 +18,7 @@ use crate::raft::observer::{Observer, ObserverError};
 use crate::raft::quorum_state::{self, QuorumState};
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
-use ottla_base::storage::{OpenMode, Storage};
+use ottla_disk::{OpenMode, Storage};
 use ottla_record::control::ControlRecord;
 use std::io;
 use std::path::{Path, PathBuf};

@@ -8,9 +8,8 @@ use crate::raft::format::write_bootstrap;
 use crate::raft::voters::VoterSet;
 use ottla_base::clock::Now;
 use ottla_base::ids::random_uuid;
-use ottla_base::java;
 use ottla_base::rng::Rng;
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use ottla_metadata::features::METADATA_VERSION;
 use ottla_metadata::{MetadataVersion, VersionedRecord};
 use ottla_record::generated::metadata::MetadataRecord;
@@ -152,7 +151,7 @@ fn in_java_hash_map_order(mut dirs: Vec<PathBuf>) -> Vec<PathBuf> {
     while dirs.len() as u64 > u64::from(capacity) * 3 / 4 && capacity < 1 << 30 {
         capacity *= 2;
     }
-    dirs.sort_by_key(|dir| java::hash_bucket(&dir.to_string_lossy(), capacity));
+    dirs.sort_by_key(|dir| ottla_java::hash_bucket(&dir.to_string_lossy(), capacity));
     dirs
 }
 

@@ -1,7 +1,7 @@
 //! The `info` command (`StorageTool.infoCommand`). It lists the log directories, their cluster and node ids, and any
 //! problems.
 
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use ottla_storage::log_dirs::meta_properties::{META_PROPERTIES, MetaProperties};
 use std::fmt::Write as _;
 use std::path::PathBuf;

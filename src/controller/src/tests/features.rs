@@ -1,9 +1,9 @@
 //! UpdateFeatures tests that involve older releases or other nodes, which a single node of this release cannot cover.
 
 use super::*;
-use crate::requests::{FeatureUpdate, UpdateFeatures, UpgradeType};
 use UpgradeType::{SafeDowngrade, UnsafeDowngrade, Upgrade};
 use ottla_metadata::features::{ELIGIBLE_LEADER_REPLICAS_VERSION, GROUP_VERSION, METADATA_VERSION};
+use ottla_metadata::requests::{FeatureUpdate, UpdateFeatures, UpgradeType};
 use ottla_metadata::snapshot::feature_level;
 use ottla_metadata::{MetadataVersion, VersionedRecord};
 use ottla_record::generated::metadata::MetadataRecord;

@@ -9,7 +9,7 @@ use crate::raft::snapshot;
 use crate::raft::survivor::Survivor;
 use crate::snapshot_job::SnapshotJob;
 use bytes::Bytes;
-use ottla_base::storage::SimStorage;
+use ottla_disk::SimStorage;
 use ottla_metadata::features::ELIGIBLE_LEADER_REPLICAS_VERSION;
 use ottla_metadata::log_report::{LogEnd, LogReport};
 use ottla_metadata::snapshot::feature_level;

@@ -35,7 +35,7 @@ use super::entries::Marker;
 use super::memory::Held;
 use super::runtime::{Cx, Replay, ReplayEnv, RequestToken, StateMachine, WriteFailure, operation_error};
 use ottla_base::errors::KafkaError;
-use ottla_base::strict::{Leniency, Strictness};
+use ottla_config::strict::{Leniency, Strictness};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::features::TRANSACTION_VERSION;
 use ottla_metadata::notes::Note;

@@ -5,7 +5,6 @@ use super::api::{EPOCH_BUMP_VERSION, TopicPartition};
 use crate::entries::Record;
 use crate::runtime::TransactionResult;
 use bytes::Bytes;
-use ottla_base::java;
 use ottla_base::wire::WireError;
 use ottla_record::batch::NO_PRODUCER_EPOCH;
 use ottla_record::codec::CoordinatorRecordError;
@@ -83,11 +82,13 @@ impl Transaction {
         let of_topic = |partitions: &[TopicPartition]| {
             let topic = partitions.first()?.0.to_string();
             let mut partition_ids: Vec<i32> = partitions.iter().map(|(_, index)| *index).collect();
-            java::hash_order_sized(&mut partition_ids, capacity, |index| java::partition_hash(&topic, *index));
+            ottla_java::hash_order_sized(&mut partition_ids, capacity, |index| {
+                ottla_java::partition_hash(&topic, *index)
+            });
             Some(PartitionsSchema { topic, partition_ids })
         };
         let mut topics: Vec<_> = self.partitions.chunk_by(|a, b| a.0 == b.0).filter_map(of_topic).collect();
-        java::hash_order(&mut topics, |topic| java::string_hash(&topic.topic));
+        ottla_java::hash_order(&mut topics, |topic| ottla_java::string_hash(&topic.topic));
         topics
     }
 

@@ -1,4 +1,4 @@
-//! Compares the ACL indexes with a scan of all entries. `tests/security/oracle.rs` compares with Kafka's authorizer.
+//! Compares the ACL indexes with a scan of all entries. `tests/node/security/oracle.rs` compares with Kafka's authorizer.
 
 use super::host::{Hosts, java_text};
 use super::*;

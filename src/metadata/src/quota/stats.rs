@@ -4,8 +4,6 @@
 //! The results are bit-for-bit those of Kafka's classes. The tests compare them with the output recorded in
 //! `kafka.txt`.
 
-use ottla_base::java;
-
 /// How many windows there are, and how long each is (`quota.window.num`, `quota.window.size.seconds`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Windows {
@@ -93,7 +91,7 @@ impl Rate {
         if rate <= limit {
             return 0;
         }
-        java::round((rate - limit) / limit * self.window_size_ms(now_ms, windows) as f64)
+        ottla_java::round((rate - limit) / limit * self.window_size_ms(now_ms, windows) as f64)
     }
 
     fn purge(&mut self, now_ms: u64, windows: Windows) {
@@ -145,7 +143,7 @@ impl TokenBucket {
     /// Returns the milliseconds until a negative balance is back at zero, or `None` if the balance is not negative.
     pub fn throttle_ms(&mut self, limit: f64, now_ms: u64, windows: Windows) -> Option<i64> {
         let tokens = self.measure(limit, now_ms, windows);
-        (tokens < 0.0).then(|| java::round(-tokens / limit * 1_000.0))
+        (tokens < 0.0).then(|| ottla_java::round(-tokens / limit * 1_000.0))
     }
 }
 

@@ -4,7 +4,7 @@ use crate::call::Call;
 use crate::machine::{Registry, RegistryConfig};
 use crate::request::NORMALIZE_FIELD;
 use crate::strict;
-use ottla_base::strict::Strictness;
+use ottla_config::strict::Strictness;
 use serde_json::{Value, json};
 
 const DEFAULT: bool = false;

@@ -4,9 +4,9 @@
 use super::tests::{NOW, Wait};
 use super::*;
 use bytes::Bytes;
-use ottla_base::config::topic::Tiering;
 use ottla_base::rng::Rng;
-use ottla_base::storage::{OpenMode, SimStorage, Storage};
+use ottla_config::topic::Tiering;
+use ottla_disk::{OpenMode, SimStorage, Storage};
 use ottla_record::batch::BatchBuilder;
 use ottla_seed_runner::fault_points;
 use ottla_storage::log::{LogConfig, OffsetAndEpoch, OpenParams, ReadError, file_name};

@@ -3,7 +3,7 @@
 use super::*;
 use bytes::Bytes;
 use ottla_base::rng::Rng;
-use ottla_base::storage::{DiskStorage, SyncMode};
+use ottla_disk::{DiskStorage, SyncMode};
 use ottla_record::batch::BatchBuilder;
 use ottla_storage::log::{LogConfig, OffsetAndEpoch, OpenParams, TailCache};
 use std::collections::BTreeMap;

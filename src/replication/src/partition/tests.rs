@@ -2,7 +2,7 @@
 
 use super::*;
 use ottla_base::rng::Rng;
-use ottla_base::storage::{DiskStorage, SyncMode};
+use ottla_disk::{DiskStorage, SyncMode};
 use ottla_record::batch::BatchBuilder;
 use ottla_storage::log::{LogConfig, OpenParams, TailCache};
 use std::cell::Cell;

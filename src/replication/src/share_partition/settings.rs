@@ -2,8 +2,8 @@
 
 use crate::partition::ReadBound;
 use ottla_base::clock::Now;
-use ottla_base::config::value::iso_duration_nanos;
-use ottla_base::config::{BrokerConfig, keys};
+use ottla_config::value::iso_duration_nanos;
+use ottla_config::{BrokerConfig, keys};
 use ottla_coordinator::group::modern::{Bounded, group_setting};
 use ottla_metadata::MetadataImage;
 

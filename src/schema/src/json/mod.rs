@@ -32,7 +32,7 @@ mod vocabulary;
 use std::str::Utf8Error;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-use ottla_base::pattern::Searches;
+use ottla_java::pattern::Searches;
 
 use self::compare::Policy;
 use self::node::Graph;

@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use chrono::DateTime;
-use ottla_base::pattern::{SearchError, Searches};
+use ottla_java::pattern::{SearchError, Searches};
 
 use super::node::{Bound, Constant, Constraints, Counts, Graph, Id, Kinds, Node, ROOT, Union, steps};
 use super::{clipped, quoted};

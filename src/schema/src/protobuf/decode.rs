@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use chrono::{DateTime, Datelike, Timelike};
 use indexmap::IndexMap;
-use ottla_base::java::double_text;
+use ottla_java::double_text;
 
 use super::encode::default_of;
 use super::indexes;

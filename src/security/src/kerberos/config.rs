@@ -4,7 +4,7 @@
 
 use super::profile::{Profile, Value};
 use crate::{JavaOptions, Result};
-use ottla_base::config::ConfigError;
+use ottla_config::ConfigError;
 use std::path::Path;
 use std::time::Duration;
 

@@ -8,7 +8,7 @@ use super::config::Config;
 use super::name::Principal;
 use crate::jaas::{self, Module};
 use crate::{Keys, Result};
-use ottla_base::config::ConfigError;
+use ottla_config::ConfigError;
 use ottla_os::path::from_url_path;
 use std::path::Path;
 

@@ -5,7 +5,7 @@
 //! Errors name the file and the line, but never quote its content.
 
 use crate::Result;
-use ottla_base::config::ConfigError;
+use ottla_config::ConfigError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 

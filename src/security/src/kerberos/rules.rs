@@ -8,7 +8,7 @@
 
 use super::name::Principal;
 use crate::replace;
-use ottla_base::pattern::{Pattern, PatternError, TooManySteps};
+use ottla_java::pattern::{Pattern, PatternError, TooManySteps};
 
 #[derive(Debug, thiserror::Error)]
 #[error("Invalid rule: {rule}: {cause}")]
@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     fn rules(text: &str) -> Result<Rules, InvalidRule> {
-        Rules::parse(&ottla_base::config::value::split_list(text), Some("R"))
+        Rules::parse(&ottla_config::value::split_list(text), Some("R"))
     }
 
     #[test]

@@ -8,7 +8,7 @@
 //! - Concurrent logins share one check of the file, and an unchanged file is read at most once per second.
 
 use super::keytab::{Keytab, KeytabError};
-use ottla_base::config::ConfigError;
+use ottla_config::ConfigError;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

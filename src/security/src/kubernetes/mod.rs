@@ -18,8 +18,8 @@ use crate::http::{Client, CompleteResponse, Failure, Method, Pauses, Proxies, Re
 use crate::{JavaOptions, Keys, Result};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use ottla_base::config::ConfigError;
-use ottla_base::config::providers::{ObjectData, ObjectKind, Places};
+use ottla_config::ConfigError;
+use ottla_config::providers::{ObjectData, ObjectKind, Places};
 use serde_json::Value;
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;

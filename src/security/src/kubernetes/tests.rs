@@ -3,8 +3,8 @@
 use super::*;
 use crate::http::mock::Mock;
 use crate::tls::tests::server_at;
-use ottla_base::config::Settings;
-use ottla_base::config::providers::{self, Machine};
+use ottla_config::Settings;
+use ottla_config::providers::{self, Machine};
 use serde_json::json;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

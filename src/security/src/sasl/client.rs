@@ -4,8 +4,8 @@ use super::{Mechanism, aws, oauthbearer, scram};
 use crate::kerberos::initiator::{self, Initiator};
 use crate::kerberos::options::Options;
 use crate::{Keys, Result, is_equal};
-use ottla_base::config::ConfigError;
 use ottla_base::scram::ScramMechanism;
+use ottla_config::ConfigError;
 use parking_lot::Mutex;
 use std::sync::Arc;
 

@@ -17,7 +17,7 @@ use crate::kerberos::replay::ReplayCache;
 use crate::kerberos::rules::Rules;
 use crate::kerberos::watch::WatchedKeytab;
 use crate::{Keys, Result};
-use ottla_base::config::ConfigError;
+use ottla_config::ConfigError;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

@@ -9,8 +9,8 @@ use crate::jaas::Module;
 use crate::{Keys, Result};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ottla_base::config::ConfigError;
-use ottla_base::strict::{Leniency, Strictness};
+use ottla_config::ConfigError;
+use ottla_config::strict::{Leniency, Strictness};
 use serde_json::Value;
 use std::collections::BTreeSet;
 

@@ -74,7 +74,7 @@ impl Mechanism {
     fn named(name: &str, keys: &Keys, key: &str) -> Result<Mechanism> {
         let found = Mechanism::ALL.into_iter().find(|mechanism| mechanism.name() == name);
         found.ok_or_else(|| {
-            ottla_base::config::ConfigError::invalid(
+            ottla_config::ConfigError::invalid(
                 &keys.name(key),
                 keys.get(key).unwrap_or(name),
                 format!("{name} is not supported; GSSAPI, PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER are"),

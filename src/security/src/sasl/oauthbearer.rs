@@ -88,7 +88,7 @@ impl Source {
 
 fn unsecured(keys: &Keys, module: &Module) -> Result<Kind> {
     let reject = |why: &str| {
-        ottla_base::config::ConfigError(format!("The JAAS options of {}: {why}", keys.own_name("sasl.jaas.config")))
+        ottla_config::ConfigError(format!("The JAAS options of {}: {why}", keys.own_name("sasl.jaas.config")))
     };
     let number = |text: &str| text.parse::<f64>().map_err(|_| reject("a numeric option is not a number"));
     let mut claims = Map::new();

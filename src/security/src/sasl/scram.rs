@@ -7,7 +7,7 @@ use crate::is_equal;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ottla_base::scram::ScramMechanism;
-use ottla_base::strict::{Leniency, Strictness};
+use ottla_config::strict::{Leniency, Strictness};
 
 /// The maximum size of the client-first message, which is kept until the client-final message arrives.
 const FIRST_BYTES_MAX: usize = 8192;

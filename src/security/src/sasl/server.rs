@@ -6,7 +6,7 @@ use super::strimzi::{self, Inquiry};
 use super::{Mechanism, gssapi, oauthbearer, syntax};
 use crate::{Keys, Result, is_equal};
 use ottla_base::scram::ScramMechanism;
-use ottla_base::strict::{Leniency, Strictness};
+use ottla_config::strict::{Leniency, Strictness};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -35,7 +35,7 @@ pub(crate) use stores::StoreCache;
 use crate::{Keys, Result};
 use certificate::{Certificate, Role};
 use identities::Identities;
-use ottla_base::config::{ConfigError, SecurityProtocol};
+use ottla_config::{ConfigError, SecurityProtocol};
 use path::Requirements;
 use rules::Rules;
 use rustls::crypto::CryptoProvider;

@@ -1,7 +1,7 @@
 //! `ssl.principal.mapping.rules`: from the subject of a certificate to the name of a user (`SslPrincipalMapper`).
 
 use crate::replace::replace;
-use ottla_base::pattern::{Pattern, PatternError, TooManySteps};
+use ottla_java::pattern::{Pattern, PatternError, TooManySteps};
 
 #[derive(Debug)]
 pub struct Rules(Vec<Rule>);

@@ -7,7 +7,7 @@ use super::path::ChainError;
 use super::{algorithms, jks, pbe, pem, pkcs12};
 use crate::{Keys, Result};
 use aws_lc_rs::digest::{SHA256, digest};
-use ottla_base::config::ConfigError;
+use ottla_config::ConfigError;
 use parking_lot::Mutex;
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls::pki_types::pem::PemObject;

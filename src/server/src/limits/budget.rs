@@ -10,13 +10,13 @@
 //! overdraft goes to the one that has waited longest, so a large request is not starved.
 //!
 //! A connection reports a stall when others wait for memory that only its peer can free. Many peers often die together,
-//! so unfinished frames then leave the queue for a while, and continue on disk (`server/spill.rs`).
+//! so unfinished frames then leave the queue for a while, and continue on disk (`network/spill.rs`).
 //!
 //! Responses in memory are only counted, because they cannot be deferred. Above the limit, connections whose peers do
-//! not read theirs are closed (see [`crate::server::connection`]).
+//! not read theirs are closed (see [`crate::network::connection`]).
 
-use crate::time::Instant;
 use ottla_base::sync::Mutex;
+use ottla_net::time::Instant;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -415,7 +415,7 @@ mod tests {
         assert_eq!(budget.used(), 150);
         assert!(a.overdraws() && !b.overdraws());
         // Only one reservation may overdraw the budget at a time.
-        assert!(crate::time::timeout(Duration::from_millis(20), c.grow(1)).await.is_err());
+        assert!(ottla_net::time::timeout(Duration::from_millis(20), c.grow(1)).await.is_err());
         assert_eq!(budget.waiting(), 0);
         drop(a);
         c.grow(1).await;

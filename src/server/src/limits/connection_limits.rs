@@ -6,12 +6,12 @@
 //! under one short lock. The node can exceed its limit if that is lowered, or through the exempt inter-broker listener.
 //! The longest idle connections are closed then.
 
-use crate::time::{Instant, ReusableTimer};
-use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::sync::Mutex;
+use ottla_config::{BrokerConfig, keys};
 use ottla_controller::client_quotas::{CONNECTION_CREATION_RATE, IP};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::quota;
+use ottla_net::time::{Instant, ReusableTimer};
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::Arc;

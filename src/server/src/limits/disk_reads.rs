@@ -3,7 +3,7 @@
 //! The runtime's blocking pool must not be limited instead. A worker that waits for a disk hands its tasks to that
 //! pool, so a hung disk that filled it would stop the entire node.
 
-use crate::time;
+use ottla_net::time;
 use std::io;
 use std::sync::OnceLock;
 use std::time::Duration;

@@ -6,7 +6,7 @@
 //! A throttled client first gets its response, with the throttle time. Its connection is muted afterwards.
 
 use ottla_base::clock::Clock;
-use ottla_base::config::{Key, Values, keys};
+use ottla_config::{Key, Values, keys};
 use ottla_controller::client_quotas::{
     CLIENT_ID, CONSUMER_BYTE_RATE, CONTROLLER_MUTATION_RATE, IP, PRODUCER_BYTE_RATE, REQUEST_PERCENTAGE, USER,
 };

@@ -6,8 +6,8 @@
 //! - Their handshakes leave half of the workers to authenticated connections.
 
 use super::budget::Budget;
-use crate::time;
 use ottla_base::sync::Mutex;
+use ottla_net::time;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;

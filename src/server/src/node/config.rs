@@ -1,7 +1,7 @@
 //! The settings that the node needs at hand, derived once.
 
 use crate::limits::waits::Waits;
-use ottla_base::config::{BrokerConfig, Origin, RACK_AWARE_SELECTOR, keys};
+use ottla_config::{BrokerConfig, Origin, RACK_AWARE_SELECTOR, keys};
 use std::ops::Deref;
 use std::time::Duration;
 

@@ -3,10 +3,10 @@
 
 use super::config::NodeConfig;
 use crate::telemetry::loggers::{Level, PROCESS};
-use ottla_base::config::ConfigError;
-use ottla_base::config::describe::{self, ConfigSource, DescribedConfig};
-use ottla_base::config::dynamic::DynamicConfigs;
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_config::ConfigError;
+use ottla_config::describe::{self, ConfigSource, DescribedConfig};
+use ottla_config::dynamic::DynamicConfigs;
 use ottla_metadata::image::{ConfigResource, Configs, MetadataImage};
 use std::collections::BTreeMap;
 

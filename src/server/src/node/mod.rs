@@ -2,47 +2,35 @@
 //!
 //! In reading order: this file (the shared state), [`config`], [`configs`] (as DescribeConfigs reports them),
 //! [`lifecycle`] (the broker at its controller), [`progress`] (whether it should lead), [`shares`] (of share
-//! consumers), `topics` (automatic creation), `streams_topics` (those that streams groups ask for), [`testing`] with
-//! [`controls`], [`consumers`], [`chaos`], `races`, [`leader_move`] and [`as_version`] (for tests), [`schema_verdicts`]
-//! (the cache of schema validation), [`declared`] (what `--topic` and `--seed` ask for), [`observer`] (for diagnoses),
-//! `first_use` and `strict_notice` (with and without `--strict`), `failures` (the list of failed requests), `memory`
-//! (the use of its budgets), [`spill_file`] (unfinished requests on disk), `redpanda` (for the image).
+//! consumers), `topics` (automatic creation), `streams_topics` (those that streams groups ask for), [`schema_verdicts`]
+//! (the cache of schema validation), `failures` (the list of failed requests), `memory` (the use of its budgets),
+//! [`spill_file`] (unfinished requests on disk), `redpanda` (for the image).
 
-pub mod as_version;
-pub mod chaos;
 pub mod config;
 pub mod configs;
-pub mod consumers;
-pub mod controls;
-pub mod declared;
 mod failures;
-mod first_use;
-pub mod leader_move;
 pub mod lifecycle;
 pub mod memory;
-pub mod observer;
 pub mod progress;
-pub mod races;
 pub mod redpanda;
 pub mod schema_verdicts;
 pub mod shares;
 pub mod spill_file;
 mod streams_topics;
-pub mod strict_notice;
-pub mod testing;
 pub mod topics;
 
-use crate::controller::{ControllerHandle, MetadataCache};
-use crate::coordinator::{Brokers, Coordinators, GroupCoordinators, Schemas, ShareCoordinators, Transactions};
+use crate::access::Security;
 use crate::limits::budget::Budget;
 use crate::limits::connection_limits::ConnectionCounts;
 use crate::limits::quotas::Quotas;
+use crate::quorum::{ControllerHandle, MetadataCache};
 use crate::remote::{RemoteLogManager, Source};
 use crate::replica::{Replica, ReplicaManager};
-use crate::security::Security;
+use crate::shards::{Brokers, Coordinators, GroupCoordinators, Schemas, ShareCoordinators, Transactions};
 use crate::telemetry::failed_requests;
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::rejections::RejectionLog;
+use crate::testing::state::Testing;
 use config::NodeConfig;
 use lifecycle::SharedLifecycle;
 use ottla_base::clock::{Clock, Now};
@@ -53,7 +41,6 @@ use ottla_replication::fetch_session::FetchSessions;
 use ottla_storage::log::LogSnapshot;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use testing::Testing;
 
 /// The state that every request may use. One value per node.
 #[derive(Debug)]
@@ -126,7 +113,7 @@ impl Node {
         self.testing.controls.is_some() || self.testing.request_log.is_some() || failed_requests::are_logged()
     }
 
-    /// See [`controls::Controls::has_forgotten_clients`].
+    /// See [`crate::testing::state::controls::Controls::has_forgotten_clients`].
     pub fn has_forgotten_clients(&self) -> bool {
         self.testing.controls.as_ref().is_some_and(|controls| controls.has_forgotten_clients.load(Ordering::Relaxed))
     }

@@ -107,7 +107,7 @@ impl Node {
     pub fn standing(&self, replica: &Replica) -> ReplicaHealth {
         let directories = self.replicas.directories();
         // An idle follower's fetch is parked for this long, so add it to the timeout.
-        let fetch_wait_ms = self.config.values.of(ottla_base::config::keys::REPLICA_FETCH_WAIT_MAX_MS);
+        let fetch_wait_ms = self.config.values.of(ottla_config::keys::REPLICA_FETCH_WAIT_MAX_MS);
         ReplicaHealth {
             is_out_of_service: directories.is_out_of_service(replica),
             metadata_waits: directories.metadata_waits(),

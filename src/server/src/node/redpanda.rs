@@ -5,8 +5,8 @@
 //! setting, as Kafka does.
 
 use super::config::NodeConfig;
-use ottla_base::config::describe::{ConfigSource, DescribedConfig, DescribedSynonym};
-use ottla_base::config::keys;
+use ottla_config::describe::{ConfigSource, DescribedConfig, DescribedSynonym};
+use ottla_config::keys;
 use ottla_metadata::image::MetadataImage;
 
 /// The name that `redpanda start` gives to the controller listener. It identifies such a node.

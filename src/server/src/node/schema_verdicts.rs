@@ -10,12 +10,12 @@
 //!   schema is never rejected by an older verdict.
 
 use crate::replica::Replica;
-use crate::time::Instant;
-use ottla_base::config::TopicSettings;
-use ottla_base::config::schema_validation::SchemaValidation;
 use ottla_base::ids::Uuid;
 use ottla_base::sync::Mutex;
+use ottla_config::TopicSettings;
+use ottla_config::schema_validation::SchemaValidation;
 use ottla_diagnostics::Table;
+use ottla_net::time::Instant;
 use ottla_record::batch::BatchHeader;
 use ottla_registry::validation::{Field, SchemaId};
 use std::collections::HashMap;
@@ -198,7 +198,7 @@ impl SchemaVerdicts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ottla_base::config::schema_validation::SubjectNameStrategy;
+    use ottla_config::schema_validation::SubjectNameStrategy;
 
     const MS: Duration = Duration::from_millis(1);
 

@@ -3,9 +3,9 @@
 //! Locks are taken in this order: the sessions, the map of partitions, one partition, what was served.
 
 use crate::replica::waiter::FetchWaiter;
-use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::sync::Mutex;
+use ottla_config::{BrokerConfig, keys};
 use ottla_coordinator::share_state::SharePartitionKey;
 use ottla_replication::share_partition::sessions::{PartitionId, ShareSessions};
 use ottla_replication::share_partition::{SharePartition, SharePartitionConfig, WriteId};

@@ -1,4 +1,4 @@
-//! The temporary file for unfinished requests that the node has no memory for. `server/spill.rs` decides when to use it.
+//! The temporary file for unfinished requests that the node has no memory for. `network/spill.rs` decides when to use it.
 //!
 //! Owner: the node; shared by all connections. Writing and reading block, so they run on the blocking pool.
 //!
@@ -9,8 +9,8 @@
 
 use crate::replica::ReplicaManager;
 use bytes::BytesMut;
-use ottla_base::storage::{File, OpenMode};
 use ottla_base::sync::Mutex;
+use ottla_disk::{File, OpenMode};
 use std::io;
 use std::sync::{Arc, Weak};
 use tokio::runtime::Handle;

@@ -4,9 +4,9 @@
 //! No request waits for the creation. Until the topics exist, heartbeats report them as missing, with the cause if it
 //! is known.
 
-use crate::time::Instant;
 use ottla_base::sync::Mutex;
 use ottla_metadata::requests::CreatableTopic;
+use ottla_net::time::Instant;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

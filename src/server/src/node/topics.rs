@@ -4,23 +4,23 @@
 //! is short, and is not repeated in full for an unresponsive controller.
 
 use super::Node;
-use super::first_use::FirstUse;
 use super::streams_topics::StreamsTopics;
-use crate::controller::ControllerHandle;
-use crate::controller::envelope::Sender;
-use crate::coordinator::ShareCoordinators;
-use crate::coordinator::persister::Home;
 use crate::limits::waits::timeout_ms;
+use crate::quorum::ControllerHandle;
+use crate::quorum::envelope::Sender;
+use crate::shards::ShareCoordinators;
+use crate::shards::persister::Home;
 use crate::telemetry::rejections::RejectionLog;
-use crate::time::{self, Instant};
-use ottla_base::config::keys;
+use crate::testing::state::first_use::FirstUse;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC, is_internal_topic};
 use ottla_base::sync::Mutex;
+use ottla_config::keys;
 use ottla_controller::topics::validate_topic_name;
 use ottla_diagnostics::Cause;
 use ottla_metadata::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_net::task::boxed;
+use ottla_net::time::{self, Instant};
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;

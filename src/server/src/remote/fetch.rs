@@ -10,8 +10,8 @@
 use super::caches::{INDEX_BYTES_MAX, Prefetch, Windows};
 use super::manager::{READ, RemoteLogManager, key_of};
 use crate::replica::Replica;
-use crate::time::{self, Instant};
 use ottla_base::errors::KafkaError;
+use ottla_net::time::{self, Instant};
 use ottla_storage::log::LogSnapshot;
 use ottla_storage::remote_log::{FAILURE_PAUSE_MS, Load, Loaded, Span, Window};
 use std::sync::Arc;

@@ -2,21 +2,21 @@
 
 use super::caches::{IndexCache, Windows};
 use super::metadata::RemoteLogMetadata;
-use crate::controller::{ControllerHandle, MetadataCache};
-use crate::coordinator::{Brokers, Host};
 use crate::limits::quotas::windows;
+use crate::quorum::{ControllerHandle, MetadataCache};
 use crate::replica::{Key, Replica, ReplicaManager, log_config};
+use crate::shards::{Brokers, Host};
 use crate::telemetry::metrics::{Meter, TopicMeter};
-use crate::time::Instant;
 use arc_swap::ArcSwap;
 use indexmap::IndexSet;
 use ottla_base::clock::Clock;
-use ottla_base::config::{BrokerConfig, ConfigError, keys};
 use ottla_base::ids::Uuid;
 use ottla_base::rng::Rng;
 use ottla_base::sync::Mutex;
+use ottla_config::{BrokerConfig, ConfigError, keys};
 use ottla_metadata::quota::ReplicationQuota;
 use ottla_metadata::{ConfigResource, MetadataImage};
+use ottla_net::time::Instant;
 use ottla_storage::log::LogSnapshot;
 use ottla_storage::remote_log::{CACHE_BYTES_MAX, RemoteLogStats, RemoteSegment, Repair, SegmentIds, TieredLog};
 use ottla_store::{Error, Result, Store};

@@ -5,21 +5,21 @@
 //!
 //! Invariant: only committed records change the known segments. A broker learns of its own records by reading them.
 
-use crate::controller::{ControllerHandle, MetadataCache};
-use crate::coordinator::{Brokers, Host, producing};
 use crate::errors::check;
+use crate::quorum::{ControllerHandle, MetadataCache};
 use crate::replica::{Key, ReplicaManager};
-use crate::time;
+use crate::shards::{Brokers, Host, producing};
 use bytes::Bytes;
 use ottla_base::clock::Clock;
-use ottla_base::config::{BrokerConfig, ConfigError, keys};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC as TOPIC, Uuid};
 use ottla_base::sync::Mutex;
 use ottla_base::work_memory;
 use ottla_client::producer::partitioner::partition_of_key;
+use ottla_config::{BrokerConfig, ConfigError, keys};
 use ottla_metadata::TopicImage;
 use ottla_metadata::requests::{CreatableTopic, CreateTopics, Request, Response};
+use ottla_net::time;
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use ottla_protocol::messages::{FetchRequest, ListOffsetsRequest};

@@ -4,11 +4,11 @@
 //! Kafka allows both. The reset of the test controls goes to the controller, and does not ask here.
 
 use super::manager::{RemoteLogManager, is_enabled};
-use crate::time;
-use ottla_base::config::keys;
 use ottla_base::ids::REMOTE_LOG_METADATA_TOPIC as TOPIC;
+use ottla_config::keys;
 use ottla_metadata::MetadataImage;
 use ottla_net::task::boxed;
+use ottla_net::time;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -6,8 +6,8 @@
 use super::manager::{CONFIRM, COPY, DELETE, READ, RemoteLogManager, key_of};
 use super::metadata::RemoteLogMetadata;
 use crate::replica::{Key, Replica};
-use crate::time::{self, Instant};
 use ottla_net::task::boxed;
+use ottla_net::time::{self, Instant};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;

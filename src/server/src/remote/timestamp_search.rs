@@ -6,9 +6,9 @@
 use super::fetch::{FAILURE_PAUSE, WINDOW_BYTES_MIN};
 use super::manager::{READ, RemoteLogManager, no_segment};
 use crate::replica::Replica;
-use crate::time::{self, Instant};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_net::task::boxed;
+use ottla_net::time::{self, Instant};
 use ottla_storage::log::TimestampAndOffset;
 use ottla_storage::remote_log::{Part, TieredLog};
 use ottla_store::{Error, Index, Result};

@@ -10,8 +10,8 @@
 
 use super::manager::{DELETE, RemoteLogManager, is_enabled};
 use crate::replica::Key;
-use ottla_base::config::keys;
 use ottla_base::ids::Uuid;
+use ottla_config::keys;
 use ottla_net::task::boxed;
 use ottla_storage::remote_log::{Event, SegmentKey, State};
 use ottla_store::{Error, Result};

@@ -62,7 +62,7 @@ impl ChangeWaiter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::time;
+    use ottla_net::time;
     use std::sync::Arc;
     use std::time::Duration;
 

@@ -16,7 +16,7 @@
 pub use super::cleaner_state::{CleanerSettings, CleanerState};
 use super::manager::{self, ReplicaManager};
 use super::{Key, Replica, log_config};
-use crate::time;
+use ottla_net::time;
 use ottla_storage::log::cleaner::{AbortFlag, Candidate, CleanError, Cleaning};
 use ottla_storage::log::{Impact, ReadError, StorageError};
 use ottla_storage::log_dirs::space::may_use_margin;

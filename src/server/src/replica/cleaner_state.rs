@@ -2,8 +2,8 @@
 //! status.
 
 use super::Key;
-use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::sync::Mutex;
+use ottla_config::{BrokerConfig, keys};
 use ottla_storage::log::cleaner::CleanerConfig;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize};
@@ -28,7 +28,7 @@ pub struct CleanerSettings {
 impl CleanerSettings {
     pub fn of(config: &BrokerConfig) -> CleanerSettings {
         let values = &config.values;
-        let long = |key: ottla_base::config::Key<i64>| u64::try_from(values.of(key)).unwrap_or(0);
+        let long = |key: ottla_config::Key<i64>| u64::try_from(values.of(key)).unwrap_or(0);
         let threads = u64::try_from(values.of(keys::LOG_CLEANER_THREADS)).unwrap_or(0).max(1);
         let configured_bytes = long(keys::LOG_CLEANER_DEDUPE_BUFFER_SIZE);
         let (threads, map_bytes) = match config.memory_plan().compaction_bytes() as u64 {

@@ -7,7 +7,7 @@
 //!
 //! A replica that was never asked costs a fetch one atomic load.
 
-use crate::time::Instant;
+use ottla_net::time::Instant;
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use tokio::sync::watch;

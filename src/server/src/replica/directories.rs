@@ -13,8 +13,8 @@
 use super::Replica;
 use super::space::DirSpace;
 use ottla_base::ids::Uuid;
-use ottla_base::storage::Storage;
 use ottla_base::sync::Mutex;
+use ottla_disk::Storage;
 use ottla_os::limits::open_files_max;
 use ottla_replication::progress::Verdict;
 use ottla_storage::log::{FileCache, StorageError};

@@ -3,7 +3,7 @@
 //! Owner: the replica manager. A fetcher never waits for memory, because a slow leader would then delay the others. It
 //! asks for its share instead. A leader sends the first batch whatever its size, so a small share blocks no partition.
 
-use ottla_base::config::memory::MemoryPlan;
+use ottla_config::memory::MemoryPlan;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 

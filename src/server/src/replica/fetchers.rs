@@ -11,16 +11,16 @@ mod fetcher;
 
 use super::Replica;
 use super::manager::{Key, ReplicaManager};
-use crate::client::Dialer;
-use crate::client::fetch::Limits;
-use crate::controller::{ControllerHandle, MetadataCache};
-use crate::time;
+use crate::peers::Dialer;
+use crate::peers::fetch::Limits;
+use crate::quorum::{ControllerHandle, MetadataCache};
 use disk_work::Finished;
 use fetcher::Fetcher;
-use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::sync::Mutex;
+use ottla_config::{BrokerConfig, keys};
 use ottla_metadata::changes::LocalReplicaChanges;
 use ottla_net::task::boxed;
+use ottla_net::time;
 use ottla_replication::partition::{FetchPosition, Follow};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -114,7 +114,7 @@ impl Fetchers {
         dialer: Arc<Dialer>,
         remote: Option<Arc<dyn RemoteStart>>,
     ) -> Arc<Fetchers> {
-        let int = |key: ottla_base::config::Key<i32>| config.values.of(key);
+        let int = |key: ottla_config::Key<i32>| config.values.of(key);
         let millis = |key| Duration::from_millis(u64::try_from(int(key)).unwrap_or(0));
         let fetchers = Arc::new(Fetchers {
             node_id: config.node_id,

@@ -8,10 +8,10 @@
 
 use super::blocking::off_worker;
 use super::manager::{Key, ReplicaManager, directory_name};
-use crate::controller::ControllerHandle;
-use crate::time;
+use crate::quorum::ControllerHandle;
 use ottla_base::errors::KafkaError;
 use ottla_metadata::requests::{AlterPartition, AlterPartitionData, AlteredPartition, Request, Response};
+use ottla_net::time;
 use ottla_replication::partition::{IsrProposal, ProposalFate};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -52,8 +52,8 @@ mod work_queue;
 pub use manager::ReplicaManager;
 pub use replica::Replica;
 
-use ottla_base::config::TopicSettings;
 use ottla_base::ids::Uuid;
+use ottla_config::TopicSettings;
 use ottla_storage::log::LogConfig;
 
 /// Identifies a partition by its topic id and index.

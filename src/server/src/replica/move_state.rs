@@ -1,8 +1,8 @@
 //! The moves between log directories that are under way, and the future logs that were found at startup.
 
 use super::{Key, Replica};
-use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::sync::Mutex;
+use ottla_config::{BrokerConfig, keys};
 use ottla_diagnostics::Table;
 use ottla_storage::log::moving::FutureLog;
 use ottla_storage::log_manager::FoundFuture;

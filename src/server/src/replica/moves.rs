@@ -16,7 +16,7 @@
 pub use super::move_state::FutureReplica;
 use super::move_state::{Future, Move};
 use super::{ReplicaManager, log_config};
-use crate::time;
+use ottla_net::time;
 use ottla_storage::log::moving::{CHUNK_BYTES, MoveError, announce};
 use ottla_storage::log::{ReadError, StorageError};
 use ottla_storage::log_dirs::names::{DirKind, log_dir_name, suffixed_dir_name};

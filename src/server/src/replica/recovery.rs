@@ -4,8 +4,8 @@
 //! Owner: the replica manager. The lock is never held while a disk is used, so any thread may ask.
 
 use super::Key;
-use ottla_base::config::{BrokerConfig, Origin, keys};
 use ottla_base::sync::Mutex;
+use ottla_config::{BrokerConfig, Origin, keys};
 use std::collections::BTreeMap;
 
 /// Opening a log often waits for the disk, so even a machine with few cores gains from this many threads.

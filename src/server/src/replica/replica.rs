@@ -18,10 +18,10 @@ use crate::limits::budget::RecordsMemory;
 use crate::telemetry::metrics::{BatchSize, TopicMeter, TopicMeters};
 use arc_swap::ArcSwap;
 use ottla_base::clock::{Clock, Now};
-use ottla_base::config::TopicSettings;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, is_internal_topic};
 use ottla_base::sync::Mutex;
+use ottla_config::TopicSettings;
 use ottla_metadata::partition::PartitionRegistration;
 use ottla_metadata::requests::AlteredPartition;
 use ottla_replication::fetch_session::{Slot, Watch};
@@ -718,7 +718,7 @@ impl Replica {
                         self.index
                     );
                 }
-                None => crate::time::sleep(POLL_INTERVAL).await,
+                None => ottla_net::time::sleep(POLL_INTERVAL).await,
             }
         }
     }

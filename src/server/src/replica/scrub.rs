@@ -7,7 +7,7 @@
 
 pub use super::scrub_state::ScrubState;
 use super::{Replica, ReplicaManager};
-use crate::time;
+use ottla_net::time;
 use ottla_storage::log::{Impact, ReadError, Scrub, ScrubScope};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};

@@ -5,8 +5,8 @@
 //! full: then `boot/space.rs` does it.
 
 use super::blocking::DiskMutex;
-use ottla_base::config::LOG_DIR_MARGIN;
-use ottla_base::storage::Storage;
+use ottla_config::LOG_DIR_MARGIN;
+use ottla_disk::Storage;
 use ottla_storage::log_dirs::Outcome;
 use ottla_storage::log_dirs::space::{Admission, MEASUREMENT_MS_MAX, Volume};
 use std::path::PathBuf;

@@ -7,8 +7,8 @@
 use super::Replica;
 use crate::limits::quotas::windows;
 use ottla_base::clock::Clock;
-use ottla_base::config::{BrokerConfig, keys};
 use ottla_base::sync::Mutex;
+use ottla_config::{BrokerConfig, keys};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::quota::{ReplicationQuota, ThrottledReplicas};
 use parking_lot::RwLock;

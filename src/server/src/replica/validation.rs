@@ -4,8 +4,8 @@ use super::Replica;
 use crate::limits::long_computations_max;
 use bytes::Bytes;
 use ottla_base::clock::Now;
-use ottla_base::config::topic::{TopicCompression, TopicSettings};
 use ottla_base::work_memory::{self, Denied, Reservation};
+use ottla_config::topic::{TopicCompression, TopicSettings};
 use ottla_record::batch::validate::{
     ProduceError, ProduceErrorCode, ProduceRules, ValidatedBatch, validate_for_produce,
 };

@@ -11,7 +11,7 @@
 //!   and inside [`awaited`]. During any other [`File::sync`], another thread takes over a worker's tasks.
 
 use super::blocking::off_worker;
-use ottla_base::storage::{DirEntry, File, OpenMode, Space, Storage};
+use ottla_disk::{DirEntry, File, OpenMode, Space, Storage};
 use ottla_os::file::READS_CACHED;
 use ottla_replication::progress::PendingIo;
 use std::cell::Cell;

@@ -7,18 +7,18 @@
 
 mod records;
 
-use crate::coordinator::producing::Producer;
 use crate::node::Node;
 use crate::remote::Source;
-use crate::time::{self, Instant};
-use ottla_base::config::keys;
+use crate::shards::producing::Producer;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::uuid_to_text;
+use ottla_config::keys;
 use ottla_coordinator::group::modern::group_setting;
 use ottla_coordinator::share_state::SharePartitionKey;
 use ottla_metadata::features::SHARE_VERSION;
 use ottla_metadata::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_metadata::{ConfigResource, MetadataImage, TopicImage};
+use ottla_net::time::{self, Instant};
 use ottla_replication::share_partition::DlqRange;
 use records::DlqRecords;
 use std::sync::Arc;

@@ -3,13 +3,13 @@
 //! The log and `__share_group_state` are synced and replicated independently. After a power failure or an unclean
 //! election the state may refer to offsets that the log has lost, and that are reused for new records.
 
-use crate::coordinator::persister;
 use crate::node::Node;
 use crate::node::shares::{Phase, SharePartitionHandle};
 use crate::replica::Replica;
-use crate::time::Instant;
+use crate::shards::persister;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_coordinator::share_state::ShareState;
+use ottla_net::time::Instant;
 use ottla_replication::partition::PartitionView;
 use ottla_replication::share_partition::Reset;
 use std::sync::Arc;

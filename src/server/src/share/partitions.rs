@@ -14,15 +14,15 @@
 
 use super::dead_letters;
 use super::loading::{self, for_member};
-use crate::coordinator::persister;
 use crate::node::Node;
 use crate::node::shares::{Phase, SharePartitionHandle, SharePartitionState};
 use crate::replica::Replica;
 use crate::replica::waiter::{FetchWaiter, Parked};
-use crate::time;
+use crate::shards::persister;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::sync::{Mutex, MutexGuard};
 use ottla_coordinator::share_state::{SharePartitionKey, StateUpdate};
+use ottla_net::time;
 use ottla_replication::partition::{FetchWait, PartitionView};
 use ottla_replication::share_partition::sessions::{MemberKey, PartitionId};
 use ottla_replication::share_partition::{Acknowledgement, DlqRange, Recorded, Settings, SharePartition, Span};

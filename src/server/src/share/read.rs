@@ -7,7 +7,7 @@ use crate::node::shares::{Phase, SharePartitionHandle};
 use crate::remote::Source;
 use crate::replica::Replica;
 use ottla_base::errors::KafkaError;
-use ottla_base::strict::Leniency;
+use ottla_config::strict::Leniency;
 use ottla_record::batch::BatchHeader;
 use ottla_replication::partition::{PartitionView, ReadBound};
 use ottla_replication::share_partition::{AcquireRequest, Acquired, LogBatch, Settings, SharePartition, Span};

@@ -79,78 +79,62 @@ impl Level {
 /// a logger that events name directly as their target.
 const LOGGERS: &[(&str, &str)] = &[
     ("kafka.Kafka$", ""),
-    ("kafka.coordinator.group.GroupCoordinator", "ottla_broker::coordinator"),
-    ("kafka.coordinator.transaction.TransactionCoordinator", "ottla_broker::coordinator::brokers"),
-    ("kafka.coordinator.transaction.TransactionCoordinator", "ottla_broker::coordinator::transactions"),
-    ("kafka.coordinator.transaction.TransactionCoordinator", "ottla_core::coordinator::transaction"),
-    ("kafka.log.LogManager", "ottla_core::log_dirs"),
-    ("kafka.network.DataPlaneAcceptor", "ottla_broker::server::listener"),
-    ("kafka.network.Processor", "ottla_broker::server::connection"),
-    ("kafka.network.RequestChannel", "ottla_broker::limits::budget"),
+    ("kafka.coordinator.group.GroupCoordinator", "ottla_server::shards"),
+    ("kafka.coordinator.transaction.TransactionCoordinator", "ottla_server::shards::brokers"),
+    ("kafka.coordinator.transaction.TransactionCoordinator", "ottla_server::shards::transactions"),
+    ("kafka.coordinator.transaction.TransactionCoordinator", "ottla_coordinator::transaction"),
+    ("kafka.log.LogManager", "ottla_storage::log_dirs"),
+    ("kafka.network.DataPlaneAcceptor", "ottla_server::network::listener"),
+    ("kafka.network.Processor", "ottla_server::network::connection"),
+    ("kafka.network.RequestChannel", "ottla_server::limits::budget"),
     ("kafka.server.BrokerLifecycleManager", ""),
-    ("kafka.server.BrokerServer", "ottla_broker::node"),
-    ("kafka.server.ControllerServer", "ottla_broker::controller"),
-    ("kafka.server.KafkaApis", "ottla_broker::server"),
-    ("kafka.server.KafkaConfig", "ottla_base::config"),
+    ("kafka.server.BrokerServer", "ottla_server::node"),
+    ("kafka.server.ControllerServer", "ottla_server::quorum"),
+    ("kafka.server.KafkaApis", "ottla_broker::http"),
+    ("kafka.server.KafkaApis", "ottla_server::dispatch"),
+    ("kafka.server.KafkaApis", "ottla_server::handlers"),
+    ("kafka.server.KafkaApis", "ottla_server::network"),
+    ("kafka.server.KafkaApis", "ottla_server::request"),
+    ("kafka.server.KafkaApis", "ottla_server::schema_registry"),
+    ("kafka.server.KafkaApis", "ottla_server::testing"),
+    ("kafka.server.KafkaConfig", "ottla_config"),
     ("kafka.server.KafkaRaftServer", ""),
-    ("kafka.server.LogDirFailureChannel", "ottla_broker::replica::directories"),
-    ("kafka.server.ReplicaFetcherThread", "ottla_broker::replica::fetchers"),
-    ("kafka.server.ReplicaManager", "ottla_broker::replica"),
+    ("kafka.server.LogDirFailureChannel", "ottla_server::replica::directories"),
+    ("kafka.server.ReplicaFetcherThread", "ottla_server::replica::fetchers"),
+    ("kafka.server.ReplicaManager", "ottla_server::replica"),
     ("kafka.server.metadata.BrokerMetadataPublisher", "ottla_broker::boot::publisher"),
     ("org.apache.kafka.common.utils.AppInfoParser", ""),
     ("org.apache.kafka.common.utils.LoggingSignalHandler", ""),
     ("org.apache.kafka.controller.EventPerformanceMonitor", ""),
-    ("org.apache.kafka.controller.QuorumController", "ottla_core::controller"),
-    ("org.apache.kafka.coordinator.group.GroupMetadataManager", "ottla_core::coordinator"),
-    ("org.apache.kafka.image.loader.MetadataLoader", "ottla_core::metadata"),
-    ("org.apache.kafka.raft.KafkaRaftClient", "ottla_core::raft"),
+    ("org.apache.kafka.controller.QuorumController", "ottla_controller"),
+    ("org.apache.kafka.coordinator.group.GroupMetadataManager", "ottla_coordinator"),
+    ("org.apache.kafka.image.loader.MetadataLoader", "ottla_metadata"),
+    ("org.apache.kafka.raft.KafkaRaftClient", "ottla_controller::raft"),
     ("org.apache.kafka.raft.KafkaRaftClient", "raft"),
-    ("org.apache.kafka.server.log.remote.storage.RemoteLogManager", "ottla_broker::remote"),
-    ("org.apache.kafka.server.logger.LoggingController", "ottla_broker::telemetry"),
-    ("org.apache.kafka.storage.internals.log.UnifiedLog", "ottla_core::log"),
+    ("org.apache.kafka.server.log.remote.storage.RemoteLogManager", "ottla_server::remote"),
+    ("org.apache.kafka.server.logger.LoggingController", "ottla_server::telemetry"),
+    ("org.apache.kafka.storage.internals.log.UnifiedLog", "ottla_storage::log"),
     // Kafka's own log4j2.yaml declares these, and so runbooks set their levels.
     ("kafka", ""),
     ("kafka.authorizer.logger", ""),
     (REQUESTS, ""),
     ("org.apache.kafka", ""),
     ("org.apache.kafka.controller", ""),
-    ("org.apache.kafka.storage.internals.log.LogCleaner", "ottla_broker::replica::cleaner"),
-    ("org.apache.kafka.storage.internals.log.LogCleaner", "ottla_core::log::cleaner"),
-    ("state.change.logger", "ottla_core::partition"),
+    ("org.apache.kafka.storage.internals.log.LogCleaner", "ottla_server::replica::cleaner"),
+    ("org.apache.kafka.storage.internals.log.LogCleaner", "ottla_server::replica::manager::cleaned"),
+    ("org.apache.kafka.storage.internals.log.LogCleaner", "ottla_storage::log::cleaner"),
+    ("state.change.logger", "ottla_replication::partition"),
 ];
-
-/// Modules that have moved, each with its former path; the first match holds. Operators set levels by these names, so
-/// [`LOGGERS`] and the log keep the former paths.
-const FORMER_PATHS: &[(&str, &str)] = &[
-    ("ottla_broker::http", "ottla_broker::server::http"),
-    ("ottla_broker::replica::manager::cleaned", "ottla_broker::replica::cleaner"),
-    ("ottla_controller::raft", "ottla_core::raft"),
-    ("ottla_controller::storage_tool", "ottla_core::storage_tool"),
-    ("ottla_controller", "ottla_core::controller"),
-    ("ottla_coordinator", "ottla_core::coordinator"),
-    ("ottla_metadata::acl", "ottla_core::acl"),
-    ("ottla_metadata::quota", "ottla_core::quota"),
-    ("ottla_metadata", "ottla_core::metadata"),
-    ("ottla_replication", "ottla_core"),
-    ("ottla_server::replica::manager::cleaned", "ottla_broker::replica::cleaner"),
-    ("ottla_server", "ottla_broker"),
-    ("ottla_storage", "ottla_core"),
-];
-
-/// The rest of `path` if it is `module` or lies within it.
-fn within<'a>(path: &'a str, module: &str) -> Option<&'a str> {
-    path.strip_prefix(module).filter(|rest| !module.is_empty() && (rest.is_empty() || rest.starts_with("::")))
-}
 
 /// The logger that an event with this target belongs to.
 pub fn logger_of(target: &str) -> Cow<'_, str> {
-    let former = FORMER_PATHS.iter().find_map(|(now, former)| Some(format!("{former}{}", within(target, now)?)));
-    let path = former.map_or(Cow::Borrowed(target), Cow::Owned);
-    let loggers = LOGGERS.iter().filter(|(_, module)| within(&path, module).is_some());
-    match loggers.max_by_key(|(_, module)| module.len()) {
+    let is_within = |module: &str| {
+        !module.is_empty() && target.strip_prefix(module).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
+    };
+    match LOGGERS.iter().filter(|(_, module)| is_within(module)).max_by_key(|(_, module)| module.len()) {
         Some((name, _)) => Cow::Borrowed(name),
-        None if path.contains("::") => Cow::Owned(path.replace("::", ".")),
-        None => path,
+        None if target.contains("::") => Cow::Owned(target.replace("::", ".")),
+        None => Cow::Borrowed(target),
     }
 }
 
@@ -356,17 +340,15 @@ mod tests {
     #[test]
     fn events_of_our_modules_belong_to_kafkas_loggers() {
         for (target, logger) in [
-            ("ottla_core::log::roll", "org.apache.kafka.storage.internals.log.UnifiedLog"),
             ("ottla_storage::log::roll", "org.apache.kafka.storage.internals.log.UnifiedLog"),
-            ("ottla_storage::log_manager::stop", "ottla_core.log_manager.stop"),
+            ("ottla_storage::log_manager::stop", "ottla_storage.log_manager.stop"),
             ("ottla_controller::raft::node", "org.apache.kafka.raft.KafkaRaftClient"),
-            ("ottla_core::log_dirs::scan", "kafka.log.LogManager"),
-            ("ottla_broker::replica::manager", "kafka.server.ReplicaManager"),
-            ("ottla_broker::replica::directories", "kafka.server.LogDirFailureChannel"),
-            ("ottla_broker::server::handlers::fetch", "kafka.server.KafkaApis"),
-            ("ottla_server::server::handlers::fetch", "kafka.server.KafkaApis"),
+            ("ottla_storage::log_dirs::scan", "kafka.log.LogManager"),
+            ("ottla_server::replica::manager", "kafka.server.ReplicaManager"),
+            ("ottla_server::replica::directories", "kafka.server.LogDirFailureChannel"),
+            ("ottla_server::handlers::fetch", "kafka.server.KafkaApis"),
             ("ottla_server::replica::manager::cleaned", "org.apache.kafka.storage.internals.log.LogCleaner"),
-            ("ottla_server::share::partitions", "ottla_broker.share.partitions"),
+            ("ottla_server::share::partitions", "ottla_server.share.partitions"),
             ("raft", "org.apache.kafka.raft.KafkaRaftClient"),
             ("kafka.server.BrokerServer", "kafka.server.BrokerServer"),
             ("some_crate::module", "some_crate.module"),
@@ -376,9 +358,18 @@ mod tests {
     }
 
     #[test]
+    fn each_module_of_a_logger_exists() {
+        for path in LOGGERS.iter().filter_map(|(_, module)| module.strip_prefix("ottla_")) {
+            let (name, module) = path.split_once("::").unwrap_or((path, "lib"));
+            let file = format!("{}/../{name}/src/{}", env!("CARGO_MANIFEST_DIR"), module.replace("::", "/"));
+            assert!([format!("{file}.rs"), file].iter().any(|it| std::fs::exists(it).unwrap()), "{path}");
+        }
+    }
+
+    #[test]
     fn a_logger_without_a_level_has_its_nearest_ancestors() {
         let loggers = Loggers::new();
-        assert!(loggers.configure("warn,kafka.server=debug, ottla_core::raft=trace"));
+        assert!(loggers.configure("warn,kafka.server=debug, ottla_controller::raft=trace"));
         let all = loggers.list();
         assert_eq!(all["root"], Level::Warn);
         assert_eq!(all["kafka.server.ReplicaManager"], Level::Debug);

@@ -3,11 +3,11 @@
 //! A task runs only while there is something to count, so an idle node has no timer.
 
 use super::failed_requests::{Failure, Successes};
-use crate::time;
 use ottla_base::sync::Mutex;
 use ottla_diagnostics::Repeats;
 use ottla_diagnostics::retries::Retries;
 use ottla_net::task::boxed;
+use ottla_net::time;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

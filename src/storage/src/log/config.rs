@@ -1,7 +1,7 @@
 //! The topic configuration that a log obeys, parsed to numbers. Defaults are Kafka's; the broker's table of
 //! definitions is elsewhere.
 
-use ottla_base::config::topic::Tiering;
+use ottla_config::topic::Tiering;
 use ottla_record::batch::TimestampType;
 
 /// The topic's settings, in milliseconds and bytes.

@@ -2,7 +2,7 @@
 
 use super::MAX_OFFSET;
 use ottla_base::invariant::Violation;
-use ottla_base::storage::Failure;
+use ottla_disk::Failure;
 use std::io;
 use std::ops::Range;
 use std::path::PathBuf;

@@ -9,7 +9,7 @@ use super::segment::Segment;
 use super::unsynced::{Selection, Unsynced};
 use super::{Log, LogEffect};
 use ottla_base::clock::Now;
-use ottla_base::storage::{File, OpenMode};
+use ottla_disk::{File, OpenMode};
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -9,7 +9,7 @@
 
 use super::files::{LogFiles, remove_if_exists};
 use super::open_files::FileSlot;
-use ottla_base::storage::{File, OpenMode};
+use ottla_disk::{File, OpenMode};
 use std::io;
 use std::sync::Arc;
 

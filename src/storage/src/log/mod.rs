@@ -99,7 +99,7 @@ use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
 use ottla_base::invariant::Violation;
 use ottla_base::rng::Rng;
-use ottla_base::storage::{File, OpenMode};
+use ottla_disk::{File, OpenMode};
 use producers::ProducerStateManager;
 use recovery::last_batches::LastBatches;
 use segment::Segment;

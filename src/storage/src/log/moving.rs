@@ -28,7 +28,7 @@ use super::files::{LogFiles, remove_if_exists};
 use super::{CompactionReport, EpochCache, Log, LogEffect, LogSnapshot};
 use crate::log::AppendError;
 use ottla_base::clock::Now;
-use ottla_base::storage::{File, OpenMode, Storage};
+use ottla_disk::{File, OpenMode, Storage};
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, Weak};

@@ -13,8 +13,8 @@
 //! - A reader that holds a handle can continue to use it after the slot has been closed.
 //! - Neither the cache nor a retired slot owns a file, so no snapshot keeps the disk space of a deleted segment in use.
 
-use ottla_base::storage::File;
 use ottla_base::sync::lock;
+use ottla_disk::File;
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Weak};

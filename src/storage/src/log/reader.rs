@@ -3,8 +3,8 @@
 //! Invariant: a length from the disk sizes no large buffer. A large batch is verified in pieces, and is only loaded on
 //! request, into reserved memory.
 
-use ottla_base::storage::File;
 use ottla_base::work_memory::{Denied, Reservation};
+use ottla_disk::File;
 use ottla_record::batch::{BatchError, BatchHeader, CrcCheck, RECORD_BATCH_OVERHEAD, verify_stored_crc};
 use std::io;
 use std::sync::Arc;
@@ -225,7 +225,7 @@ impl BatchReader {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ottla_base::storage::{OpenMode, SimStorage, Storage};
+    use ottla_disk::{OpenMode, SimStorage, Storage};
     use ottla_record::batch::{BatchBuilder, LENGTH_OFFSET, legacy};
     use ottla_record::compression::CompressionType;
 

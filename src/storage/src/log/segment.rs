@@ -31,7 +31,7 @@ use super::open_files::{FileSlot, Hold};
 use super::reader::{BatchPosition, Next};
 use super::txn_index::AbortedTxn;
 use ottla_base::clock::Now;
-use ottla_base::storage::{File, OpenMode};
+use ottla_disk::{File, OpenMode};
 use ottla_record::batch::BatchHeader;
 use std::io;
 use std::path::PathBuf;

@@ -3,7 +3,7 @@
 //! The kernel drops the pages that it could not write, and reports that only once. A second sync then succeeds although
 //! the data is not on disk. So after one sync of a log has failed, all its later syncs fail too.
 
-use ottla_base::storage::Failure;
+use ottla_disk::Failure;
 use std::io;
 use std::sync::OnceLock;
 

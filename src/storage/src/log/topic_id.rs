@@ -4,7 +4,7 @@ use super::Log;
 use super::error::{LogError, StorageError};
 use super::files::PARTITION_METADATA;
 use ottla_base::ids::{Uuid, uuid_from_text, uuid_to_text};
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use std::io;
 use std::path::Path;
 
@@ -115,7 +115,7 @@ mod tests {
 
     #[test]
     fn an_id_that_cannot_be_read_now_is_not_missing() {
-        let (disk, dir) = (ottla_base::storage::SimStorage::new(), Path::new("/t-0"));
+        let (disk, dir) = (ottla_disk::SimStorage::new(), Path::new("/t-0"));
         disk.create_dir_all(dir).unwrap();
         disk.write_atomically(&dir.join(PARTITION_METADATA), b"").unwrap();
         assert_eq!(try_read_topic_id(&disk, dir).unwrap(), None);

@@ -6,7 +6,7 @@
 use super::files::{LogFiles, remove_if_exists};
 use super::open_files::FileSlot;
 use super::producers::CompletedTxn;
-use ottla_base::storage::{File, OpenMode};
+use ottla_disk::{File, OpenMode};
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;

@@ -122,8 +122,8 @@ mod tests {
     use super::super::tests::{EPOCH, now, open};
     use super::*;
     use crate::log::{AppendBatch, AppendOrigin, AppendRequest, Log, LogConfig, OpenParams, file_name};
-    use ottla_base::storage::Storage;
-    use ottla_base::storage::sim::SimStorage;
+    use ottla_disk::Storage;
+    use ottla_disk::sim::SimStorage;
     use ottla_record::batch::BatchBuilder;
     use ottla_record::control::end_transaction_batch;
     use std::path::Path;

@@ -6,7 +6,7 @@
 //! everything).
 
 use crate::checksum::{Checksum, with_checksum};
-use ottla_base::storage::{OpenMode, Storage};
+use ottla_disk::{OpenMode, Storage};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::io;
@@ -201,7 +201,7 @@ fn broker_epoch(json: &str) -> Option<i64> {
 mod tests {
     use super::*;
     use crate::log_dirs::scan_log_dir;
-    use ottla_base::storage::{DiskStorage, SyncMode};
+    use ottla_disk::{DiskStorage, SyncMode};
 
     #[test]
     fn a_checkpoint_has_kafkas_bytes_and_round_trips() {

@@ -1,6 +1,6 @@
 //! Compares two copies of a log by their segment files. It does not open the logs, because recovery would change them.
 
-use ottla_base::storage::{OpenMode, Storage};
+use ottla_disk::{OpenMode, Storage};
 use ottla_record::batch::{BatchHeader, RECORD_BATCH_OVERHEAD};
 use std::io;
 use std::path::Path;

@@ -2,12 +2,11 @@
 //! are Kafka's (`MetaPropertiesEnsemble`, `KafkaRaftServer.initializeLogDirs`).
 
 use ottla_base::clock::Now;
-use ottla_base::config::properties;
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, Uuid, random_uuid, uuid_from_text, uuid_to_text};
-use ottla_base::java;
 use ottla_base::rng::Rng;
-use ottla_base::storage::Storage;
-use ottla_base::storage::lock::LOCK_FILE;
+use ottla_config::properties;
+use ottla_disk::Storage;
+use ottla_os::lock::LOCK_FILE;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -88,8 +87,8 @@ impl MetaProperties {
     /// Returns the file's content, as `Properties.store` writes it at `now`.
     pub fn encode(&self, now: Now) -> String {
         let mut lines: Vec<_> = self.to_properties().into_iter().collect();
-        lines.sort_by_key(|(key, _)| java::hash_bucket(key, 16));
-        let mut out = format!("#\n#{}\n", java::date_text(now.wall_ms));
+        lines.sort_by_key(|(key, _)| ottla_java::hash_bucket(key, 16));
+        let mut out = format!("#\n#{}\n", ottla_java::date_text(now.wall_ms));
         for (key, value) in lines {
             out.push_str(&format!("{key}={}\n", escaped(&value)));
         }
@@ -389,7 +388,7 @@ pub fn check_duplicates(log_dirs: &[PathBuf]) -> Result<(), MetaPropertiesError>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ottla_base::storage::{DiskStorage, SyncMode};
+    use ottla_disk::{DiskStorage, SyncMode};
 
     fn setup(dirs: usize) -> (tempfile::TempDir, Vec<PathBuf>, DiskStorage) {
         let root = tempfile::tempdir().unwrap();

@@ -3,7 +3,7 @@
 //! Reading order: [`names`] (of partition directories), [`checkpoints`], [`meta_properties`], [`scan`] (what to open at
 //! startup), [`verified`] (keeps writes in the directories that were found at startup), [`state`] (in service, full,
 //! offline), [`space`] (the margin that users' topics leave free). The lock on a directory needs a real disk, so it is
-//! in [`ottla_base::storage::lock`].
+//! in [`ottla_os::lock`].
 //!
 //! Synchronous and without a thread; called while a node starts and by its log manager.
 

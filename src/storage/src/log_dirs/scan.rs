@@ -10,7 +10,7 @@ use crate::log::moving::{KEPT, REPLACED};
 use crate::log::topic_id::read_topic_id;
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_base::rng::Rng;
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -238,7 +238,7 @@ pub fn check_duplicates_of_clean_dirs(scans: &[LogDirScan]) -> Result<(), ScanEr
 mod tests {
     use super::*;
     use ottla_base::ids::{Uuid, uuid_to_text};
-    use ottla_base::storage::{DiskStorage, SimStorage, SyncMode};
+    use ottla_disk::{DiskStorage, SimStorage, SyncMode};
     use ottla_record::batch::BatchBuilder;
 
     #[test]

@@ -10,7 +10,7 @@
 //! - A short directory stays short until 1.5 times the margin is free, so that its state does not flap.
 
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC, is_internal_topic};
-use ottla_base::storage::Space;
+use ottla_disk::Space;
 
 /// The minimum default margin. It has to cover leader changes, which take one or two disk blocks per partition.
 const MARGIN_BYTES_MIN: u64 = 4 << 20;

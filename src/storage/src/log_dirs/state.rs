@@ -6,7 +6,7 @@ use super::meta_properties::RESERVED_IDS;
 use super::names::parse_dir_name;
 use crate::log::{Impact, StorageError};
 use ottla_base::ids::Uuid;
-use ottla_base::storage::{Failure, OpenMode, Storage};
+use ottla_disk::{Failure, OpenMode, Storage};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
@@ -244,7 +244,7 @@ pub fn has_space(storage: &dyn Storage, dir: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ottla_base::storage::SimStorage;
+    use ottla_disk::SimStorage;
 
     #[test]
     fn a_full_directory_returns_and_a_broken_one_does_not() {

@@ -15,7 +15,7 @@ use crate::log::{Log, StorageError};
 use crate::log_dirs::checkpoints::{
     self, CLEAN_SHUTDOWN, CheckpointError, LOG_START_OFFSET, Offsets, RECOVERY_POINT, REPLICATION_OFFSET, TRUNCATING,
 };
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -252,7 +252,7 @@ impl LogCheckpoints {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ottla_base::storage::SimStorage;
+    use ottla_disk::SimStorage;
 
     const DIR: &str = "/d";
 

@@ -8,7 +8,7 @@ use crate::log_dirs::names::DirKind;
 use crate::log_dirs::{LogDirScan, LogToOpen};
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
-use ottla_base::storage::{DirEntry, Storage};
+use ottla_disk::{DirEntry, Storage};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -38,7 +38,7 @@ use crate::log::StorageError;
 use crate::log_dirs::Offsets;
 use crate::log_dirs::names::{DirKind, log_dir_name, suffixed_dir_name};
 use ottla_base::rng::Rng;
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::DerefMut;
 use std::path::{Path, PathBuf};

@@ -8,7 +8,7 @@ use super::{FailedLog, KnownLog};
 use crate::log::StorageError;
 use crate::log_dirs::checkpoints::{self, CheckpointError, Offsets};
 use ottla_base::ids::Uuid;
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use ottla_metadata::partition::PartitionRegistration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -200,7 +200,7 @@ fn offsets<'a>(partitions: impl IntoIterator<Item = &'a (String, i32)>) -> Offse
 mod tests {
     use super::*;
     use ottla_base::rng::Rng;
-    use ottla_base::storage::SimStorage;
+    use ottla_disk::SimStorage;
     use std::path::Path;
 
     const DIR: &str = "/d";

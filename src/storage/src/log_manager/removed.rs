@@ -9,7 +9,7 @@ use crate::log::EpochCache;
 use crate::log::files::{LEADER_EPOCH_CHECKPOINT, PARTITION_METADATA};
 use crate::log::topic_id::read_topic_id;
 use ottla_base::ids::Uuid;
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::removals::{MovedReplica, Removal};
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,7 +6,7 @@ use crate::log::{Log, StorageError};
 use crate::log_dirs::Offsets;
 use crate::log_dirs::checkpoints;
 use ottla_base::clock::Now;
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use std::collections::BTreeSet;
 use std::ops::DerefMut;
 

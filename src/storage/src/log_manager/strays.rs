@@ -7,7 +7,7 @@ use crate::log::StorageError;
 use crate::log::topic_id::read_topic_id;
 use crate::log_dirs::names::log_dir_name;
 use ottla_base::ids::Uuid;
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 

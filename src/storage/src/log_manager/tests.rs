@@ -6,7 +6,7 @@ use crate::log_dirs::checkpoints::{self, CleanShutdown, TRUNCATING};
 use crate::log_dirs::scan_log_dir;
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
-use ottla_base::storage::SimStorage;
+use ottla_disk::SimStorage;
 use ottla_record::batch::{BatchBuilder, BatchHeader};
 use std::sync::Arc;
 

@@ -7,7 +7,7 @@ use super::checkpoints::{Checkpoint, LogCheckpoints};
 use super::{ByDirectory, LogManager};
 use crate::log::StorageError;
 use crate::log_dirs::Offsets;
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use std::collections::BTreeSet;
 use std::ops::DerefMut;
 

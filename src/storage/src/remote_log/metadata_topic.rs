@@ -3,9 +3,9 @@
 //! Invariant: no setting deletes its records. Safe values are enforced wherever its configuration is read, so they also
 //! hold for a topic that Kafka, an earlier release or a user has created.
 
-use ottla_base::config::keys::topic as keys;
-use ottla_base::config::topic::{self, TopicOverrides};
 use ottla_base::ids::REMOTE_LOG_METADATA_TOPIC as TOPIC;
+use ottla_config::keys::topic as keys;
+use ottla_config::topic::{self, TopicOverrides};
 
 /// The settings that could lose records, each with its safe value.
 const PINNED: [(&str, &str); 5] = [

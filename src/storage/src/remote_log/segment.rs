@@ -3,8 +3,8 @@
 use crate::log::{ClosedSegment, EpochCache, EpochEntry, MAX_OFFSET};
 use bytes::{Bytes, BytesMut};
 use ottla_base::ids::Uuid;
-use ottla_base::java::long_hash;
 use ottla_base::wire::{Reader, Sink, Source, WireError};
+use ottla_java::long_hash;
 use ottla_record::generated::remote_log::{
     RemoteLogSegmentMetadataRecord as Added, RemoteLogSegmentMetadataUpdateRecord as Updated,
     RemotePartitionDeleteMetadataRecord as Marked, SegmentLeaderEpochEntry,

@@ -9,7 +9,7 @@ use crate::settings::Settings;
 use async_trait::async_trait;
 use object_store::CredentialProvider;
 use object_store::gcp::{GcpCredential, GoogleCloudStorageBuilder, GoogleConfigKey};
-use ottla_base::config::ConfigError;
+use ottla_config::ConfigError;
 use serde_json::Value;
 use std::sync::Arc;
 

@@ -16,7 +16,7 @@ use crate::settings::Settings;
 use crate::timeouts::Timeouts;
 use object_store::local::LocalFileSystem;
 use object_store::{BackoffConfig, ObjectStore, RetryConfig};
-use ottla_base::config::{ConfigError, STORAGE_URL};
+use ottla_config::{ConfigError, STORAGE_URL};
 use ottla_os::path::{from_url_path, ordinary, verbatim};
 use ottla_security::http::{Client, Proxies};
 use ottla_security::{JavaOptions, Keys};

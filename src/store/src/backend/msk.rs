@@ -5,7 +5,7 @@ use super::{Environment, s3, variable};
 use crate::http::Connector;
 use crate::timeouts::{Timeouts, idle_message};
 use object_store::aws::AwsCredentialProvider;
-use ottla_base::config::ConfigError;
+use ottla_config::ConfigError;
 use ottla_net::time::{self, Instant};
 use ottla_security::http::{Client, Proxies};
 use ottla_security::sasl::aws::{AccessKey, KeySource};

@@ -11,7 +11,7 @@ use crate::settings::Settings;
 use async_trait::async_trait;
 use object_store::CredentialProvider;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential, AwsCredentialProvider, Checksum};
-use ottla_base::config::{ConfigError, properties};
+use ottla_config::{ConfigError, properties};
 use ottla_security::JavaOptions;
 use ottla_security::http::Url;
 use std::collections::BTreeMap;
@@ -49,7 +49,7 @@ pub(super) fn build(
     }
     if let Some(endpoint) = endpoint.or_else(|| unusual_endpoint(&builder)) {
         let Some((scheme @ ("http" | "https"), host)) = endpoint.split_once("://") else {
-            let endpoint = ottla_base::config::secrets::shown_address(&endpoint);
+            let endpoint = ottla_config::secrets::shown_address(&endpoint);
             return Err(ConfigError(format!(
                 "the endpoint of S3 is {endpoint}: it has to begin with http:// or https://"
             )));

@@ -5,7 +5,7 @@ use super::{segment, store};
 use crate::Fault;
 use crate::timeouts::Timeouts;
 use crate::upload::Uploads;
-use ottla_base::config::ConfigError;
+use ottla_config::ConfigError;
 use ottla_net::time::{self, Instant, MovableClock};
 use std::sync::Arc;
 use std::time::Duration;

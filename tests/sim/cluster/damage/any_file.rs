@@ -6,7 +6,7 @@ use super::super::network::Key;
 use super::super::world::World;
 use super::files;
 use super::harm::{Harm, is_of_quorum};
-use ottla_base::storage::{OpenMode, SimStorage, Storage};
+use ottla_disk::{OpenMode, SimStorage, Storage};
 use ottla_storage::log_dirs::checkpoints::{self, REPLICATION_OFFSET};
 use std::path::{Path, PathBuf};
 

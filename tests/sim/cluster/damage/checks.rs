@@ -14,7 +14,7 @@ use super::super::world::World;
 use super::super::{Load, Run, ensure};
 use super::files;
 use crate::model::Batch;
-use ottla_base::storage::SimStorage;
+use ottla_disk::SimStorage;
 use ottla_record::batch::BatchHeader;
 use ottla_replication::partition::FetchPosition;
 use ottla_storage::log::LogSnapshot;

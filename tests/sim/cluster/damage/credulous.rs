@@ -6,7 +6,7 @@ use super::super::machine::LOG_DIR;
 use super::super::network::Key;
 use super::super::world::World;
 use super::{RETENTION_MS, files};
-use ottla_base::storage::{SimStorage, Storage};
+use ottla_disk::{SimStorage, Storage};
 use ottla_storage::log_dirs::checkpoints::{LOG_START_OFFSET, RECOVERY_POINT, REPLICATION_OFFSET};
 use std::path::Path;
 

@@ -5,7 +5,7 @@ use crate::Run;
 use crate::model::Batch;
 use crate::node::dir_of;
 use bytes::Bytes;
-use ottla_base::storage::{SimStorage, Storage};
+use ottla_disk::{SimStorage, Storage};
 use std::path::PathBuf;
 
 /// Where a batch has its magic byte.

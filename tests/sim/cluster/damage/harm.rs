@@ -11,7 +11,7 @@ use super::RETENTION_MS;
 use super::files::{self, SegmentFile};
 use crate::model::Batch;
 use ottla_base::ids::CLUSTER_METADATA_TOPIC;
-use ottla_base::storage::{OpenMode, SimStorage, Storage};
+use ottla_disk::{OpenMode, SimStorage, Storage};
 use ottla_metadata::LeaderRecoveryState;
 use ottla_storage::log_dirs::checkpoints::{self, RECOVERY_POINT, REPLICATION_OFFSET};
 use std::io::IoSlice;

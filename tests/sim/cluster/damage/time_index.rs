@@ -7,7 +7,7 @@ use super::super::network::Key;
 use super::super::world::World;
 use super::super::{Run, ensure};
 use super::{RETENTION_MS, files};
-use ottla_base::storage::{OpenMode, Storage};
+use ottla_disk::{OpenMode, Storage};
 use ottla_storage::log::{Log, OpenParams};
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The transaction coordinator on the leader of its topic, and its outgoing requests (`coordinator::transactions`).
+//! The transaction coordinator on the leader of its topic, and its outgoing requests (`shards::transactions`).
 
 use super::super::Run;
 use super::super::bugs::Bug;

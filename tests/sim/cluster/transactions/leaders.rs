@@ -1,5 +1,5 @@
 //! What the leader of a partition does for transactions: it asks the coordinator before their first batch
-//! (`coordinator::verification`), and appends batches, offsets and markers (`coordinator::markers`).
+//! (`shards::verification`), and appends batches, offsets and markers (`shards::markers`).
 
 use super::super::Run;
 use super::super::bugs::Bug;

@@ -2,12 +2,12 @@
 
 use super::*;
 use ottla_base::ids::Uuid;
-use ottla_base::storage::lock::DirLock;
 use ottla_controller::activation::bootstrap_records;
 use ottla_controller::raft::batches;
 use ottla_controller::raft::checkpoint::{self, NewCheckpoint, SnapshotId};
 use ottla_controller::raft::voters::{ControlState, VoterSet};
 use ottla_metadata::VersionedRecord;
+use ottla_os::lock::DirLock;
 use ottla_record::generated::metadata::*;
 use std::fs;
 use std::io::Write;
@@ -239,7 +239,7 @@ fn metadata_that_ottla_cannot_replay_or_support_is_an_obstacle() {
 
 #[test]
 fn a_controller_waits_for_a_change_of_the_voters() {
-    let now_ms = crate::time::MovableClock::default().now().wall_ms;
+    let now_ms = ottla_net::time::MovableClock::default().now().wall_ms;
     let mut dir = Directory::new();
     dir.set_voters(&[1, 2], now_ms);
     let text = dir.check(CONTROLLER, &[]);

@@ -3,8 +3,8 @@
 //! Invariant: after a crash at any point, at most one directory has the log's name, and [`settle`] leaves exactly one.
 
 use crate::boot::reserve;
-use ottla_base::storage::{Storage, copy_file};
 use ottla_controller::raft::format::metadata_partition_dir;
+use ottla_disk::{Storage, copy_file};
 use ottla_storage::log_manager::recreated;
 use std::io;
 use std::path::Path;

@@ -5,15 +5,15 @@
 
 use super::{LOGGER, metadata_move};
 use crate::boot::error::{StartError, failed};
-use crate::node::config::NodeConfig;
 use ottla_base::clock::Now;
-use ottla_base::config::keys;
 use ottla_base::ids::{Uuid, uuid_from_text, uuid_to_text};
 use ottla_base::rng::Rng;
-use ottla_base::storage::Storage;
+use ottla_config::keys;
 use ottla_controller::raft::format::metadata_partition_dir;
 use ottla_controller::raft::inspection::Inspection;
 use ottla_controller::storage_tool::{Formatter, features};
+use ottla_disk::Storage;
+use ottla_server::node::config::NodeConfig;
 use ottla_storage::log_dirs::meta_properties::MetaState;
 use ottla_storage::log_dirs::names::log_dir_name;
 use ottla_storage::log_dirs::{MetaPropertiesEnsemble, scan_log_dir};

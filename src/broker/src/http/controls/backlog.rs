@@ -3,15 +3,15 @@
 //! Comparing the offset with the end of the log is not enough. An application commits the offset after its last record,
 //! which may be followed by transaction markers and aborted records.
 
-use crate::node::Node;
-use crate::server::admin_client::offsets::Partition;
-use crate::server::admin_client::{ask, checked};
+use crate::admin_client::offsets::Partition;
+use crate::admin_client::{ask, checked};
 use ottla_base::errors::KafkaError;
 use ottla_client::text;
 use ottla_protocol::messages::FetchRequest;
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use ottla_protocol::messages::fetch_response::PartitionData;
 use ottla_record::batch::stored_batches;
+use ottla_server::node::Node;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;

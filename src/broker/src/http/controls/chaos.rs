@@ -3,12 +3,12 @@
 use super::nodes::{Nodes, Step};
 use super::support::log_time;
 use crate::http::{HttpResult, Rejection, User};
-use crate::node::Node;
-use crate::node::chaos::Chaos;
-use crate::telemetry::request_log::RESOURCE_BYTES_MAX;
 use ottla_chaos::{History, Name, Period, Report};
 use ottla_coordinator::transaction::TransactionState;
 use ottla_metadata::acl::{Operation, Resource};
+use ottla_server::node::Node;
+use ottla_server::telemetry::request_log::RESOURCE_BYTES_MAX;
+use ottla_server::testing::state::chaos::Chaos;
 use serde_json::{Value, json};
 use std::sync::Arc;
 

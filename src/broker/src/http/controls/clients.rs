@@ -3,10 +3,10 @@
 use super::nodes::{Nodes, Step};
 use super::support::{rejected, retry};
 use crate::http::{Fields, HttpResult, Rejection};
-use crate::node::Node;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_coordinator::group::{GroupRequest, GroupResponse};
 use ottla_coordinator::transaction::api::Operation;
+use ottla_server::node::Node;
 use serde_json::{Value, json};
 
 pub async fn rebalance(nodes: &mut Nodes, body: Value) -> HttpResult {

@@ -6,9 +6,9 @@
 use super::nodes::{Nodes, Step};
 use super::support::{TIMEOUT, wait_until};
 use crate::http::{Fields, HttpResult, Rejection};
-use crate::node::Node;
-use crate::replica::cleaner;
-use crate::time::Instant;
+use ottla_net::time::Instant;
+use ottla_server::node::Node;
+use ottla_server::replica::cleaner;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,7 +53,7 @@ pub async fn skip_locally(node: &Arc<Node>, ms: u64) -> HttpResult<()> {
         done_ms += jump_ms;
         settle(node, false, deadline).await;
     }
-    crate::share::partitions::on_time_skipped(node);
+    ottla_server::share::partitions::on_time_skipped(node);
     let why =
         "the clock was advanced, but coordinators cannot write the resulting changes: too few replicas are in sync";
     if settle(node, true, Instant::now() + TIMEOUT).await { Ok(()) } else { Err(Rejection::unavailable(why)) }

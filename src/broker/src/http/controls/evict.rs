@@ -3,11 +3,11 @@
 use super::groups;
 use super::nodes::{Nodes, Step};
 use super::support::{rejected, retry};
-use crate::coordinator::group_status::MemberStatus;
 use crate::http::{Fields, HttpResult, Rejection, User};
-use crate::node::Node;
-use crate::server::eviction;
 use ottla_base::errors::ApiError;
+use ottla_server::node::Node;
+use ottla_server::shards::group_status::MemberStatus;
+use ottla_server::testing::eviction;
 use serde_json::{Value, json};
 use std::sync::Arc;
 

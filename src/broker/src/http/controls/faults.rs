@@ -1,4 +1,4 @@
-//! `/control/faults`: parses, lists and removes faults. `server/tap.rs` applies them to requests.
+//! `/control/faults`: parses, lists and removes faults. `network/tap.rs` applies them to requests.
 //!
 //! Each node counts `times` by itself: a shared count would add a call to another node to every request.
 //!
@@ -6,14 +6,14 @@
 //! broker's client id.
 
 use super::nodes::{Nodes, Step};
+use crate::apis::APIS;
 use crate::http::fault_names::{api_names, error_names};
 use crate::http::fields::{invalid, unknown};
 use crate::http::{Fields, HttpResult, Rejection};
-use crate::node::controls::{Controls, Effect, Fault, Subject};
-use crate::security::authorization::OneLine;
-use crate::server::registry::APIS;
-use crate::time::Instant;
 use ottla_base::errors::KafkaError;
+use ottla_net::time::Instant;
+use ottla_server::access::authorization::OneLine;
+use ottla_server::testing::state::controls::{Controls, Effect, Fault, Subject};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -5,8 +5,8 @@
 //! users and ACLs that were added before the last startup, nor restore an old password.
 
 use super::state_file;
-use crate::node::Node;
 use ottla_metadata::MetadataImage;
+use ottla_server::node::Node;
 use std::io;
 use std::sync::Arc;
 

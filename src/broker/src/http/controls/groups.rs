@@ -2,13 +2,13 @@
 
 use super::nodes::{Nodes, Step};
 use super::support::rejected;
-use crate::coordinator::group_status::GroupStatus;
+use crate::admin_client::{alive_brokers, offsets};
 use crate::http::{HttpResult, Rejection, User};
-use crate::node::Node;
-use crate::server::admin_client::{alive_brokers, offsets};
 use ottla_base::errors::ApiError;
 use ottla_base::words::shortened;
 use ottla_metadata::acl::{Operation, Resource};
+use ottla_server::node::Node;
+use ottla_server::shards::group_status::GroupStatus;
 use serde_json::{Value, json};
 use std::sync::Arc;
 

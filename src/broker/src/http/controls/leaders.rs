@@ -3,8 +3,8 @@
 use super::nodes::Nodes;
 use super::support::{TIMEOUT, controller_failed, no_partition};
 use crate::http::{Fields, HttpResult, Rejection};
-use crate::node::leader_move::LeaderMove;
 use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
+use ottla_server::testing::state::leader_move::LeaderMove;
 use serde_json::{Value, json};
 
 pub async fn move_leader(nodes: &mut Nodes, body: Value) -> HttpResult {

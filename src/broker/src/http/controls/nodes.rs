@@ -4,14 +4,14 @@
 
 use super::support::{TIMEOUT, rejected};
 use crate::http::{HttpResult, Rejection, User};
-use crate::node::Node;
-use crate::time;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::StatusCode;
 use hyper::header::{AUTHORIZATION, HOST, HeaderValue};
 use hyper_util::rt::TokioIo;
 use ottla_net::task::boxed;
+use ottla_net::time;
+use ottla_server::node::Node;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,7 +62,7 @@ pub enum Step {
 }
 
 /// `Responded`, `Pause`, `ShowErrors`, `TakeFetched` and `Resume` are methods of
-/// [`crate::node::consumers::Consumers`]. An offset comes with its topic and partition.
+/// [`ottla_server::testing::state::consumers::Consumers`]. An offset comes with its topic and partition.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum ResetStep {
     Answered,

@@ -1,16 +1,16 @@
 //! `/control/produce`: writes one record. With `create` and `retry`, it does what a producer would do.
 
 use super::support::{rejected, retry};
+use crate::admin_client::ask;
 use crate::http::fields::invalid;
 use crate::http::new_record::{self, NewRecord};
 use crate::http::{Fields, HttpResult, Rejection, User};
-use crate::node::Node;
-use crate::server::admin_client::ask;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::is_internal_topic;
 use ottla_base::sync::Mutex;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::ProduceRequest;
+use ottla_server::node::Node;
 use serde_json::{Value, json};
 use std::sync::Arc;
 

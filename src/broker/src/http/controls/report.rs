@@ -6,9 +6,9 @@
 use super::nodes::Nodes;
 use super::requests;
 use crate::http::{HttpResult, Rejection, User};
-use crate::node::Node;
-use crate::telemetry::lines::LINES;
-use crate::telemetry::report::{Section, last_warnings};
+use ottla_server::node::Node;
+use ottla_server::telemetry::lines::LINES;
+use ottla_server::telemetry::report::{Section, last_warnings};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::Arc;

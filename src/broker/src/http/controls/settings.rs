@@ -2,7 +2,6 @@
 
 use super::support::{ask_controller, rejected};
 use crate::http::HttpResult;
-use crate::node::Node;
 use ottla_base::errors::ApiError;
 use ottla_metadata::acl::Acl;
 use ottla_metadata::notes::NoteKind;
@@ -11,6 +10,7 @@ use ottla_metadata::requests::{
     OpType, Request, Response, ScramUpsertion,
 };
 use ottla_metadata::{ConfigResource, MetadataImage};
+use ottla_server::node::Node;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The controller writes at most 10,000 records for one request.

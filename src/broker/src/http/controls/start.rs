@@ -6,13 +6,13 @@
 //! Invariant: an offset that could not be taken is marked as unknown, and never stands for the beginning. The text then
 //! contains [`UNKNOWN`], which tells the caller to have it completed later.
 
+use crate::admin_client::offsets::{self, OffsetSpec, Partition};
 use crate::http::{Fields, HttpResult, Rejection, User};
-use crate::node::Node;
-use crate::server::admin_client::offsets::{self, OffsetSpec, Partition};
-use crate::time::{self, Instant};
 use ottla_base::ids::{Uuid, is_internal_topic, uuid_from_text, uuid_to_text};
 use ottla_metadata::TopicImage;
 use ottla_metadata::acl::{Operation, Resource};
+use ottla_net::time::{self, Instant};
+use ottla_server::node::Node;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -9,11 +9,11 @@
 //! - Only its owner can read it: the metadata has the keys of SCRAM users, and passwords of the dynamic configuration.
 //! - It never takes the space that the node keeps free for itself.
 
-use crate::node::Node;
 use bytes::{Buf, BufMut, Bytes};
-use ottla_base::storage::OpenMode;
+use ottla_disk::OpenMode;
 use ottla_metadata::{Changes, MetadataImage};
 use ottla_record::generated::metadata::MetadataRecord;
+use ottla_server::node::Node;
 use ottla_storage::log_dirs::space::Volume;
 use std::io;
 use std::path::{Path, PathBuf};

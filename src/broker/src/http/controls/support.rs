@@ -1,11 +1,11 @@
 //! The controls' helpers: time limits, waiting and retrying, and requests to the controller.
 
 use crate::http::{HttpResult, Rejection};
-use crate::node::Node;
-use crate::time::{self, Instant};
 use chrono::DateTime;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_metadata::requests::{Request, Response};
+use ottla_net::time::{self, Instant};
+use ottla_server::node::Node;
 use std::time::Duration;
 
 /// How long a control waits for the controller, a coordinator or followers.

@@ -7,14 +7,14 @@
 use super::backlog::{self, Backlog};
 use super::groups;
 use super::nodes::Nodes;
-use crate::coordinator::group_status::GroupStatus;
+use crate::admin_client::offsets::{self, Group, OffsetSpec, Partition};
 use crate::http::{Fields, HttpResult, Rejection, User};
-use crate::node::Node;
-use crate::server::admin_client::offsets::{self, Group, OffsetSpec, Partition};
-use crate::time::{self, Instant};
 use hyper::StatusCode;
 use ottla_coordinator::group::{GroupState, GroupType};
+use ottla_net::time::{self, Instant};
 use ottla_replication::broker_lifecycle::Phase;
+use ottla_server::node::Node;
+use ottla_server::shards::group_status::GroupStatus;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -3,9 +3,9 @@
 //! The JMX exporter's rules put the tag of a coordinator's metric into its name: `…:state=Stable:consumer-group-count`.
 
 use super::page::{Counter, Gauge, Page};
-use crate::node::Node;
-use crate::node::shares::Phase;
 use ottla_coordinator::group::GroupType;
+use ottla_server::node::Node;
+use ottla_server::node::shares::Phase;
 use std::fmt;
 
 const GROUPS: &str = "kafka.server:group-coordinator-metrics";

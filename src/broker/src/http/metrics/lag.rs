@@ -5,14 +5,14 @@
 //! the runtime, and a timer would panic then.
 
 use super::page::{Gauge, Page};
-use crate::coordinator::persister;
-use crate::node::Node;
-use crate::server::admin_client::offsets::Partition;
-use crate::time::{self, Instant};
+use crate::admin_client::offsets::Partition;
 use ottla_coordinator::group::meters::Progress;
 use ottla_coordinator::share_state::SharePartitionKey;
 use ottla_metadata::MetadataImage;
 use ottla_net::task::boxed;
+use ottla_net::time::{self, Instant};
+use ottla_server::node::Node;
+use ottla_server::shards::persister;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Metrics of the memory limit, and of the budgets that it sizes.
 
 use super::page::{Gauge, Page};
-use crate::node::Node;
-use crate::node::memory::{BudgetUse, budgets};
+use ottla_server::node::Node;
+use ottla_server::node::memory::{BudgetUse, budgets};
 use std::fmt;
 
 pub(super) fn write(page: &mut Page<'_>, node: &Node) -> fmt::Result {

@@ -15,8 +15,8 @@ mod series;
 
 use super::reader::Reader;
 use super::with_slot;
-use crate::node::Node;
 use bytes::Bytes;
+use ottla_server::node::Node;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, prometheus_text};
 use prometheus_client::registry::Registry;

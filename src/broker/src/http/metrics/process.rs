@@ -78,7 +78,7 @@ impl Process {
         let runtime = self.data.metrics();
         let workers = runtime.num_workers();
         let busy_s: f64 = (0..workers).map(|worker| runtime.worker_total_busy_duration(worker).as_secs_f64()).sum();
-        let busy_ms = 1e3 * busy_s / crate::replica::blocking::regular_workers(&self.data) as f64;
+        let busy_ms = 1e3 * busy_s / ottla_server::replica::blocking::regular_workers(&self.data) as f64;
         let mut readings = self.readings.lock();
         if now_ms >= readings[1].0 + WINDOW_MS {
             *readings = [readings[1], (now_ms, busy_ms)];

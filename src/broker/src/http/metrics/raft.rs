@@ -5,8 +5,8 @@
 //! messages sent and `response_total` those received, and both stay at 0 on a sole controller.
 
 use super::page::{Gauge, Page};
-use crate::controller::raft_metrics::Role;
-use crate::node::Node;
+use ottla_server::node::Node;
+use ottla_server::quorum::raft_metrics::Role;
 use std::fmt;
 
 pub fn write(page: &mut Page<'_>, node: &Node) -> fmt::Result {

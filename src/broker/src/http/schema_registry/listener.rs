@@ -2,9 +2,9 @@
 //!
 //! Invariant: the names of the listeners do not affect the choice, unless the operator has selected one.
 
-use crate::node::Node;
-use crate::security::listeners::Guard;
-use ottla_base::config::layers::REGISTRY_LISTENER;
+use ottla_config::layers::REGISTRY_LISTENER;
+use ottla_server::access::listeners::Guard;
+use ottla_server::node::Node;
 use std::sync::Arc;
 
 #[derive(Debug)]

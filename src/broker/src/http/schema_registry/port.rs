@@ -6,14 +6,14 @@ use super::timer::HttpTimer;
 use crate::http::binding::{Acceptor, AllBusy, Connection};
 use crate::http::guard::{Hosts, RejectedRequest};
 use crate::http::{self, Rejection, Response, message};
-use crate::time;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
 use hyper::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use hyper::{HeaderMap, Method, Request, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
-use ottla_base::strict::Strictness;
+use ottla_config::strict::Strictness;
 use ottla_net::task::boxed;
+use ottla_net::time;
 use ottla_net::transport::Transport;
 use ottla_registry::call::{BODY_BYTES_MAX, Call, Reply};
 use ottla_registry::errors::{Code, Error};
@@ -200,7 +200,7 @@ fn response(Reply { status, body }: Reply) -> Response {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::time::MovableClock;
+    use ottla_net::time::MovableClock;
     use std::future::pending;
     use std::task::{Context, Waker};
 

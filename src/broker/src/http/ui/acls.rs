@@ -2,8 +2,8 @@
 
 use super::rows::Rows;
 use crate::http::{Fields, HttpResult, User};
-use crate::node::Node;
 use ottla_metadata::acl::{Acl, Operation, Resource};
+use ottla_server::node::Node;
 use serde_json::{Value, json};
 
 pub fn list(node: &Node, user: &User, body: Value) -> HttpResult {

@@ -5,15 +5,15 @@
 
 use super::lag::Lag;
 use super::transactions;
+use crate::admin_client::ask_each;
+use crate::admin_client::offsets::{self, OffsetSpec, Partition};
 use crate::http::User;
-use crate::node::Node;
-use crate::server::admin_client::ask_each;
-use crate::server::admin_client::offsets::{self, OffsetSpec, Partition};
 use ottla_client::text;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_producers_request::TopicRequest;
 use ottla_protocol::messages::describe_transactions_response::TransactionState;
 use ottla_protocol::messages::{DescribeProducersRequest, ListTransactionsRequest, ProducerId};
+use ottla_server::node::Node;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -5,19 +5,19 @@
 
 use super::offline::OfflineReplicas;
 use super::rows::{ROWS_MAX, Rows, may_describe};
+use crate::admin_client::{ask, checked};
 use crate::http::corruption::corrupt_replicas;
 use crate::http::{Fields, HttpResult, Rejection, User, fault_names};
-use crate::node::Node;
-use crate::server::admin_client::{ask, checked};
-use crate::telemetry::request_log::Logged;
-use ottla_base::config::describe::ConfigSource;
 use ottla_base::errors::KafkaError;
 use ottla_client::text;
+use ottla_config::describe::ConfigSource;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::features::KAFKA_VERSION;
 use ottla_metadata::image::ConfigResource;
 use ottla_protocol::messages::DescribeConfigsRequest;
 use ottla_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use ottla_server::node::Node;
+use ottla_server::telemetry::request_log::Logged;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,12 +1,12 @@
 //! The condition of partitions, from the metadata alone. Each partition has at most one: the worst that applies.
 
 use crate::http::User;
-use crate::node::Node;
-use ottla_base::config::keys::MIN_INSYNC_REPLICAS;
+use ottla_config::keys::MIN_INSYNC_REPLICAS;
 use ottla_metadata::TopicImage;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::image::MetadataImage;
 use ottla_metadata::partition::PartitionRegistration;
+use ottla_server::node::Node;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

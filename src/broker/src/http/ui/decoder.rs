@@ -9,11 +9,10 @@
 //! notes the schemas that it is missing, stops, and continues after [`Decoder::look_up`].
 
 use super::schemas;
-use crate::node::Node;
-use crate::time::Instant;
 use ottla_base::json::values_in;
 use ottla_base::work_memory::{self, Denied, Reservation};
 use ottla_net::task::boxed;
+use ottla_net::time::Instant;
 use ottla_record::batch::RecordView;
 pub use ottla_record::schema_id::Side as Part;
 use ottla_record::schema_id::{Framing, SchemaId};
@@ -21,6 +20,7 @@ use ottla_registry::call::Reply;
 use ottla_registry::errors::Code;
 use ottla_registry::parsed::Parsed;
 use ottla_registry::{DecodedText, Extent, Invalid};
+use ottla_server::node::Node;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,9 +2,8 @@
 
 use super::rows::may_describe;
 use super::{fan_out, sizes};
+use crate::admin_client::ask;
 use crate::http::{Fields, HttpResult, User};
-use crate::node::Node;
-use crate::server::admin_client::ask;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::DIRECTORY_LOST;
 use ottla_client::text;
@@ -13,6 +12,7 @@ use ottla_metadata::image::MetadataImage;
 use ottla_protocol::messages::DescribeLogDirsRequest;
 use ottla_protocol::messages::describe_log_dirs_response::{DescribeLogDirsResult, DescribeLogDirsTopic};
 use ottla_replication::progress::Pace;
+use ottla_server::node::Node;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::cmp::Reverse;

@@ -1,11 +1,11 @@
 //! Queries several brokers concurrently and tracks failures, so that an incomplete list is never presented as complete.
 
-use crate::node::Node;
-use crate::server::admin_client::ask;
+use crate::admin_client::ask;
 use kafka_protocol::protocol::Request;
 use ottla_base::errors::KafkaError;
 use ottla_metadata::image::MetadataImage;
 use ottla_net::task::boxed;
+use ottla_server::node::Node;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;

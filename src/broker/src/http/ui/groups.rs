@@ -6,14 +6,14 @@ use super::lag::{self, GroupLag, Lag, Sum};
 use super::members::{self, Member, Members};
 use super::rows::{Rows, may_describe, visible_partitions};
 use super::{blockers, topics};
+use crate::admin_client::alive_brokers;
+use crate::admin_client::offsets::{self, Group};
 use crate::http::{Fields, HttpResult, Rejection, User, diagnoses};
-use crate::node::Node;
-use crate::server::admin_client::alive_brokers;
-use crate::server::admin_client::offsets::{self, Group};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_base::sync::Mutex;
 use ottla_metadata::acl::{Operation, Resource};
+use ottla_server::node::Node;
 use serde_json::{Value, json};
 use std::sync::Arc;
 

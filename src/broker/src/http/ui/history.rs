@@ -1,11 +1,11 @@
 //! The lag of groups over the last half hour. The history is by topic: a user may see only some topics.
 
 use super::lag::{self, Lag};
-use crate::node::Node;
-use crate::server::admin_client::alive_brokers;
-use crate::server::admin_client::offsets;
-use crate::time;
+use crate::admin_client::alive_brokers;
+use crate::admin_client::offsets;
 use ottla_base::sync::Mutex;
+use ottla_net::time;
+use ottla_server::node::Node;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,8 +1,8 @@
 //! The lag of groups, in each partition that has a committed offset or is assigned to a member.
 
 use super::members::{self, Members};
-use crate::node::Node;
-use crate::server::admin_client::offsets::{self, Group, OffsetSpec, Partition};
+use crate::admin_client::offsets::{self, Group, OffsetSpec, Partition};
+use ottla_server::node::Node;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -1,14 +1,14 @@
 //! The members of groups of every type, with their assigned partitions. Each coordinator gets one request per group
 //! type.
 
-use crate::node::Node;
-use crate::server::admin_client::ask_each;
-use crate::server::admin_client::offsets::Group;
+use crate::admin_client::ask_each;
+use crate::admin_client::offsets::Group;
 use ottla_client::text;
 use ottla_protocol::messages::{
     ConsumerGroupDescribeRequest, DescribeGroupsRequest, ShareGroupDescribeRequest, StreamsGroupDescribeRequest,
 };
 use ottla_record::generated::consumer_protocol::ConsumerProtocolAssignment;
+use ottla_server::node::Node;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
 //! The web UI of `--ui`: its [`files`], and the queries that its scripts send to `/api/`. The queries are not a public
 //! interface, and change with the scripts. They run on the data runtime, and reach brokers through
-//! `server::admin_client`.
+//! `admin_client`.
 //!
 //! Invariants
 //! - A response contains only what the Kafka protocol would return to the same user. The admin client has every
@@ -40,11 +40,11 @@ mod topics;
 mod transactions;
 
 use super::{Fields, HttpResult, Rejection, User, activity, diagnoses};
-use crate::node::Node;
 use allowance::Lease;
 use bytes::Bytes;
 use ottla_base::sync::Mutex;
 use ottla_net::task::boxed;
+use ottla_server::node::Node;
 use serde_json::Value;
 use std::sync::Arc;
 use tokio::runtime::Handle;

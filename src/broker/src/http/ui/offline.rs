@@ -5,11 +5,11 @@
 
 use super::rows::{ROWS_MAX, may_describe};
 use crate::http::User;
-use crate::node::Node;
 use ottla_base::errors::KafkaError;
 use ottla_metadata::TopicImage;
 use ottla_metadata::image::MetadataImage;
 use ottla_metadata::partition::PartitionRegistration;
+use ottla_server::node::Node;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

@@ -10,8 +10,8 @@
 use super::allowance::Allowance;
 use super::batches::{Copied, DECOMPRESSED_BYTES_MAX, Readable, Stored, Unreadable, batches};
 use super::content::Content;
-use crate::time::Instant;
 use ottla_base::work_memory::{self, Reservation};
+use ottla_net::time::Instant;
 use ottla_protocol::messages::fetch_response::PartitionData;
 use serde_json::Value;
 use std::collections::{BTreeMap, VecDeque};

@@ -2,11 +2,11 @@
 
 use super::rows::Rows;
 use crate::http::{Fields, HttpResult, Rejection};
-use crate::node::Node;
-use crate::server::schema_registry::calls;
-use crate::time;
 use hyper::StatusCode;
+use ottla_net::time;
 use ottla_registry::call::{Call, Reply};
+use ottla_server::node::Node;
+use ottla_server::schema_registry::calls;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 use std::sync::Arc;

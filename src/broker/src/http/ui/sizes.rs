@@ -1,18 +1,18 @@
 //! The bytes that partitions take on the brokers' disks.
 
 use super::fan_out;
+use crate::admin_client::offsets::Partition;
+use crate::admin_client::{alive_brokers, ask, checked};
 use crate::http::User;
-use crate::node::Node;
-use crate::server::admin_client::offsets::Partition;
-use crate::server::admin_client::{alive_brokers, ask, checked};
-use crate::time;
 use ottla_base::errors::KafkaError;
 use ottla_client::text;
 use ottla_metadata::TopicImage;
 use ottla_metadata::acl::{Operation, Resource};
+use ottla_net::time;
 use ottla_protocol::messages::DescribeLogDirsRequest;
 use ottla_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use ottla_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
+use ottla_server::node::Node;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -2,14 +2,14 @@
 
 use super::fan_out::{self, Missing};
 use super::rows::{Rows, visible_partitions};
+use crate::admin_client::{alive_brokers, ask_each};
 use crate::http::{Fields, HttpResult, User};
-use crate::node::Node;
-use crate::server::admin_client::{alive_brokers, ask_each};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::TRANSACTION_STATE_TOPIC;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_transactions_response::TransactionState;
 use ottla_protocol::messages::{DescribeTransactionsRequest, ListTransactionsRequest, TransactionalId};
+use ottla_server::node::Node;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;

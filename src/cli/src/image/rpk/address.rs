@@ -1,7 +1,7 @@
 //! Redpanda's listener addresses: `[NAME://]HOST[:PORT][|AUTHENTICATION]`.
 
 use super::error::Error;
-use ottla_base::config::host_and_port;
+use ottla_config::host_and_port;
 use std::fmt;
 
 #[derive(Clone, Debug)]

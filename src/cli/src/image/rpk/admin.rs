@@ -5,7 +5,7 @@ use super::connection::{POLL_INTERVAL, find_topic, metadata, wait_for_metadata};
 use super::error::Error;
 use super::output::{id_list, print, section, table};
 use super::target::servers;
-use ottla_client::messages::MetadataResponse;
+use ottla_protocol::messages::MetadataResponse;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
@@ -91,7 +91,7 @@ fn topic_table(line: &CommandLine, metadata: &MetadataResponse, names: &[&str]) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ottla_client::messages::metadata_response::{
+    use ottla_protocol::messages::metadata_response::{
         MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
     };
 

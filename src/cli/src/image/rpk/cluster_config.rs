@@ -11,13 +11,13 @@ use super::security;
 use super::settings::RETENTION_LIMITS;
 use super::target::one_server;
 use crate::image::warn;
-use ottla_base::config::describe::ConfigSource;
-use ottla_base::config::keys;
-use ottla_broker::node::redpanda;
+use ottla_base::errors::codes;
 use ottla_client::admin::configs::Kind;
-use ottla_client::codes;
-use ottla_client::messages::describe_configs_response::DescribeConfigsResourceResult;
+use ottla_config::describe::ConfigSource;
+use ottla_config::keys;
 use ottla_metadata::requests::OpType;
+use ottla_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
+use ottla_server::node::redpanda;
 use std::process::ExitCode;
 
 pub fn get(line: &CommandLine, name: &str) -> Result<ExitCode, Error> {

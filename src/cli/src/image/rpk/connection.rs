@@ -3,14 +3,15 @@
 use super::error::Error;
 use super::output::error_text;
 use crate::image::bootstrap;
+use ottla_base::errors::codes;
 use ottla_client::admin::configs::Kind;
-use ottla_client::messages::describe_configs_request::DescribeConfigsResource;
-use ottla_client::messages::describe_configs_response::DescribeConfigsResourceResult;
-use ottla_client::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use ottla_client::messages::metadata_response::MetadataResponseTopic;
-use ottla_client::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest, MetadataResponse};
-use ottla_client::{Request, codes, text};
+use ottla_client::{Request, text};
 use ottla_metadata::requests::OpType;
+use ottla_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use ottla_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
+use ottla_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use ottla_protocol::messages::metadata_response::MetadataResponseTopic;
+use ottla_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest, MetadataResponse};
 use std::time::{Duration, Instant};
 
 pub const TIMEOUT: Duration = Duration::from_secs(30);
@@ -73,5 +74,5 @@ pub fn send<R: Request<Response: Send> + Sync>(servers: &str, request: &R) -> Re
 }
 
 fn request_failed(servers: &str, error: ottla_client::Error) -> Error {
-    Error::Request { servers: ottla_base::config::secrets::shown_address(servers), reason: error.message }
+    Error::Request { servers: ottla_config::secrets::shown_address(servers), reason: error.message }
 }

@@ -6,12 +6,13 @@ use super::connection::{describe_configs, find_topic, send, wait_for_metadata};
 use super::error::Error;
 use super::output::{columns, error_text, id_list, print, section, table};
 use super::target::servers;
-use ottla_base::config::host_and_port;
+use ottla_base::errors::codes;
 use ottla_client::admin::configs::Kind;
-use ottla_client::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use ottla_client::messages::metadata_response::MetadataResponsePartition;
-use ottla_client::messages::{ListOffsetsRequest, MetadataResponse};
-use ottla_client::{codes, text};
+use ottla_client::text;
+use ottla_config::host_and_port;
+use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use ottla_protocol::messages::metadata_response::MetadataResponsePartition;
+use ottla_protocol::messages::{ListOffsetsRequest, MetadataResponse};
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
@@ -59,7 +60,7 @@ fn summary(metadata: &MetadataResponse, name: &str) -> String {
 fn configs(servers: &str, name: &str) -> Result<String, Error> {
     let rows = describe_configs(servers, Kind::Topic, &[name.to_owned()])?.into_iter().map(|it| {
         // Redpanda reports every value that a topic inherits as a default.
-        let is_own = it.config_source == ottla_base::config::describe::ConfigSource::Topic as i8;
+        let is_own = it.config_source == ottla_config::describe::ConfigSource::Topic as i8;
         let source = if is_own { "DYNAMIC_TOPIC_CONFIG" } else { "DEFAULT_CONFIG" };
         [it.name.as_str(), it.value.as_deref().unwrap_or_default(), source].map(str::to_owned)
     });

@@ -36,11 +36,11 @@ pub fn run(arguments: &[String]) -> ExitCode {
 
 fn dispatch(line: &CommandLine) -> Result<ExitCode, Error> {
     if line.is_set(&["-h", "--help"]) || line.words == ["help"] {
-        ottla_tools::outln!("{}", equivalents::SUPPORTED);
+        ottla_kafka_tools::outln!("{}", equivalents::SUPPORTED);
         return Ok(ExitCode::SUCCESS);
     }
     if line.is_set(&["--version"]) || line.words == ["version"] {
-        ottla_tools::outln!("Version:     Ottla {}", crate::build_info::VERSION);
+        ottla_kafka_tools::outln!("Version:     Ottla {}", crate::build_info::VERSION);
         return Ok(ExitCode::SUCCESS);
     }
     match line.words.as_slice() {

@@ -8,9 +8,9 @@ use super::command_line::CommandLine;
 use super::error::Error;
 use super::security;
 use super::settings::Settings;
-use ottla_base::config::layers::environment_setting;
+use ottla_config::layers::environment_setting;
 
-const CONTROLLER: &str = ottla_broker::node::redpanda::CONTROLLER_LISTENER;
+const CONTROLLER: &str = ottla_server::node::redpanda::CONTROLLER_LISTENER;
 const FLAGS: &str = "--kafka-addr --advertise-kafka-addr --schema-registry-addr --rpc-addr --advertise-rpc-addr \
     --pandaproxy-addr --node-id --seeds -s --set --config";
 /// These flags mostly tune Redpanda's runtime and its log. They have no effect.

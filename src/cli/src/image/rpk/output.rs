@@ -32,5 +32,5 @@ pub fn section(title: &str, body: &str) -> String {
 }
 
 pub fn print(text: &str) {
-    ottla_tools::output::write(text.as_bytes());
+    ottla_kafka_tools::output::write(text.as_bytes());
 }

@@ -32,7 +32,7 @@ pub fn run(line: &CommandLine) -> Result<ExitCode, Error> {
     if variable("CLUSTER_ID").is_none() {
         environment.push(("CLUSTER_ID".to_owned(), DEFAULT_CLUSTER_ID.to_owned()));
     }
-    environment.push((ottla_base::config::layers::DEVELOPMENT_VARIABLE.to_owned(), true.to_string()));
+    environment.push((ottla_config::layers::DEVELOPMENT_VARIABLE.to_owned(), true.to_string()));
     let mut registries = variable(schema_registry::VARIABLE).map_or(node.schema_registries, |it| vec![it]).into_iter();
     let options = Options {
         overrides: node.overrides,
@@ -88,7 +88,7 @@ fn data_directory(configured: Option<String>) -> Result<Option<String>, Error> {
 /// Rejects new directories if the image's volume has a node's data.
 fn check_volume_is_used(directories: &str) -> Result<(), Error> {
     let has_data = |directory: &str| Path::new(directory.trim()).join("meta.properties").exists();
-    match variable(ottla_base::config::VOLUME_VARIABLE) {
+    match variable(ottla_config::VOLUME_VARIABLE) {
         Some(volume) if has_data(&volume) && !directories.split(',').any(has_data) => {
             Err(Error::UnusedVolume { volume, directory: directories.to_owned() })
         }

@@ -6,14 +6,15 @@ use super::error::Error;
 use super::output::{error_text, print, table};
 use super::target::{one_server, servers};
 use crate::image::warn;
+use ottla_base::errors::codes;
 use ottla_client::admin::configs::Kind;
-use ottla_client::config::millis;
-use ottla_client::messages::create_partitions_request::CreatePartitionsTopic;
-use ottla_client::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use ottla_client::messages::delete_topics_request::DeleteTopicState;
-use ottla_client::messages::{CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest};
-use ottla_client::{codes, text};
+use ottla_client::settings::millis;
+use ottla_client::text;
 use ottla_metadata::requests::OpType;
+use ottla_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use ottla_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use ottla_protocol::messages::delete_topics_request::DeleteTopicState;
+use ottla_protocol::messages::{CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest};
 use std::process::ExitCode;
 
 /// Topic settings with these prefixes exist only in Redpanda.

@@ -7,9 +7,9 @@
 use super::AcknowledgeType;
 use crate::consumer::unread::{Position, Unread};
 use crate::consumer::{ConsumerConfig, ConsumerRecord, Visit};
-use crate::messages::share_fetch_response::{AcquiredRecords, PartitionData};
 use crate::{Result, TopicPartition};
 use ottla_base::ids::Uuid;
+use ottla_protocol::messages::share_fetch_response::{AcquiredRecords, PartitionData};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 

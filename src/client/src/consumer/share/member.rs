@@ -3,10 +3,11 @@
 //! Every heartbeat includes the subscription, so every response includes the assignment and a lost response is
 //! harmless.
 
-use crate::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
-use crate::{Backoff, Client, Error, Result, StrBytes, To, codes, text};
+use crate::{Backoff, Client, Error, Result, StrBytes, To, text};
+use ottla_base::errors::codes;
 use ottla_base::ids::Uuid;
 use ottla_net::time;
+use ottla_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::sync::watch;

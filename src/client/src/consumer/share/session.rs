@@ -6,15 +6,16 @@
 use super::AcknowledgeType;
 use super::acquired::{Acknowledgements, Acquired};
 use super::member::{Assignment, Member};
-use crate::config::millis;
 use crate::consumer::{ConsumerConfig, Visit};
-use crate::messages::share_acknowledge_request::{self, AcknowledgePartition, AcknowledgeTopic};
-use crate::messages::share_fetch_request::{self, FetchPartition, FetchTopic, ForgottenTopic};
-use crate::messages::share_fetch_response::PartitionData;
-use crate::messages::{ShareAcknowledgeRequest, ShareFetchRequest, ShareFetchResponse};
 use crate::session::ALL_VERSIONS;
-use crate::{Client, Error, Request, Result, Session, To, TopicPartition, codes};
+use crate::settings::millis;
+use crate::{Client, Error, Request, Result, Session, To, TopicPartition};
+use ottla_base::errors::codes;
 use ottla_base::ids::Uuid;
+use ottla_protocol::messages::share_acknowledge_request::{self, AcknowledgePartition, AcknowledgeTopic};
+use ottla_protocol::messages::share_fetch_request::{self, FetchPartition, FetchTopic, ForgottenTopic};
+use ottla_protocol::messages::share_fetch_response::PartitionData;
+use ottla_protocol::messages::{ShareAcknowledgeRequest, ShareFetchRequest, ShareFetchResponse};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -8,7 +8,7 @@ use crate::raft::quorum_state::{self, QuorumState};
 use crate::raft::store::batch_of;
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
-use ottla_base::storage::OpenMode;
+use ottla_disk::OpenMode;
 use ottla_record::batch::BatchHeader;
 use raft::eraftpb::{Entry, EntryType, Message};
 use std::io;

@@ -14,7 +14,8 @@ use bytes::Bytes;
 use ottla_base::clock::Now;
 use ottla_base::errors::KafkaError;
 use ottla_base::rng::Rng;
-use ottla_base::storage::{Storage, sim::SimStorage};
+use ottla_disk::Storage;
+use ottla_disk::sim::SimStorage;
 use std::path::Path;
 use std::sync::Arc;
 

@@ -15,7 +15,6 @@ use bytes::Bytes;
 use indexmap::IndexMap;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::random_uuid;
-use ottla_base::java;
 use ottla_base::rng::Rng;
 use ottla_base::wire::Reader;
 use ottla_record::generated::consumer_protocol::ConsumerProtocolSubscription;
@@ -336,7 +335,7 @@ impl ClassicGroup {
         // Java's map begins with 16 buckets, and doubles them when three quarters are taken.
         let buckets = u32::try_from(votes.len() * 4 / 3 + 1).unwrap_or(u32::MAX / 4).next_power_of_two().max(16);
         let winners = votes.into_iter().filter(|(_, count)| *count == most).map(|(name, _)| name);
-        winners.min_by_key(|name| java::hash_bucket(name, buckets)).map(str::to_owned)
+        winners.min_by_key(|name| ottla_java::hash_bucket(name, buckets)).map(str::to_owned)
     }
 
     /// Replaces a leader that has not rejoined with the first member that has. Returns `false` if no member has.

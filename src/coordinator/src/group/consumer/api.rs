@@ -3,7 +3,6 @@
 use super::ConsumerConfig;
 use crate::group::modern::{LEAVE_GROUP_MEMBER_EPOCH, LEAVE_GROUP_STATIC_MEMBER_EPOCH, TopicPartitions, is_blank};
 use ottla_base::errors::{ApiError, KafkaError};
-use ottla_base::java;
 
 /// ConsumerGroupHeartbeat. `None` and −1 mean "as before".
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -52,7 +51,7 @@ impl Heartbeat {
         }
         let unknown = self.assignor.as_deref().filter(|name| config.assignor(name).is_none())?;
         let mut names: Vec<&str> = config.assignors.iter().map(|assignor| assignor.name()).collect();
-        java::hash_order(&mut names, |name| java::string_hash(name));
+        ottla_java::hash_order(&mut names, |name| ottla_java::string_hash(name));
         let text = format!("ServerAssignor {unknown} is not supported. Supported assignors: {}.", names.join(", "));
         Some(ApiError::new(KafkaError::UnsupportedAssignor, text))
     }

@@ -14,7 +14,6 @@ use crate::memory::Memory;
 use crate::runtime::STEPS_LARGE;
 use imbl::OrdMap;
 use ottla_base::ids::Uuid;
-use ottla_base::java;
 use ottla_metadata::MetadataImage;
 use ottla_record::generated::group::{
     ClassicMemberMetadata, CoordinatorRecordKey as Key, CoordinatorRecordValue as Value,
@@ -221,8 +220,8 @@ impl ConsumerGroup {
     pub(super) fn assignor(&self, config: &ConsumerConfig) -> Assignor {
         let asked = self.kind.assignors.iter().filter_map(|(name, count)| Some((config.assignor(name)?, count)));
         // If two assignors have equal votes, the first in Java's hash map order wins.
-        let most =
-            asked.min_by_key(|(assignor, count)| (std::cmp::Reverse(*count), java::hash_bucket(assignor.name(), 4)));
+        let most = asked
+            .min_by_key(|(assignor, count)| (std::cmp::Reverse(*count), ottla_java::hash_bucket(assignor.name(), 4)));
         most.map(|(assignor, _)| assignor).or(config.assignors.first().copied()).unwrap_or(Assignor::Uniform)
     }
 
@@ -244,7 +243,7 @@ impl ConsumerGroup {
 
     fn describe_member(&self, member: &ConsumerGroupMember, image: &MetadataImage) -> DescribedMember {
         let mut metadata = MemberMetadata::clone(&member.metadata);
-        java::hash_order(&mut metadata.subscribed_topic_names, |name| java::string_hash(name));
+        ottla_java::hash_order(&mut metadata.subscribed_topic_names, |name| ottla_java::string_hash(name));
         DescribedMember {
             member_id: member.id.to_string(),
             member_epoch: member.current.epoch,

@@ -7,7 +7,7 @@ use super::api::ResolvedRegexes;
 use super::group::{ConsumerGroup, ResolvedRegularExpression};
 use super::records::ConsumerChange;
 use crate::group::modern::{Change, Env, Existing, sorted_names};
-use ottla_base::strict::Leniency;
+use ottla_config::strict::Leniency;
 
 /// The least time between two resolutions for a group, as in Kafka. A resolution that takes longer counts as lost.
 const REFRESH_INTERVAL_MS_MIN: u32 = 10_000;

@@ -2,7 +2,6 @@
 
 use super::Assignment;
 use ottla_base::ids::Uuid;
-use ottla_base::java;
 use ottla_metadata::MetadataImage;
 
 /// Partitions as requests and records list them.
@@ -95,8 +94,8 @@ impl Partitions {
     pub fn by_topic(&self) -> Vec<(Uuid, Vec<Assigned>)> {
         let chunks = self.0.chunk_by(|one, next| one.topic_id == next.topic_id);
         let mut topics: Vec<_> = chunks.map(|chunk| (chunk[0].topic_id, chunk.to_vec())).collect();
-        java::hash_order(&mut topics, |(topic_id, _)| java::uuid_hash(*topic_id));
-        topics.iter_mut().for_each(|(_, partitions)| java::hash_order(partitions, |one| one.partition));
+        ottla_java::hash_order(&mut topics, |(topic_id, _)| ottla_java::uuid_hash(*topic_id));
+        topics.iter_mut().for_each(|(_, partitions)| ottla_java::hash_order(partitions, |one| one.partition));
         topics
     }
 

@@ -15,7 +15,7 @@ use crate::memory::Held;
 use crate::runtime::Replay;
 use ottla_base::clock::Now;
 use ottla_base::errors::{ApiError, KafkaError};
-use ottla_base::strict::{Leniency, Strictness};
+use ottla_config::strict::{Leniency, Strictness};
 use ottla_record::generated::group::CoordinatorRecordValue as Value;
 use std::sync::Arc;
 

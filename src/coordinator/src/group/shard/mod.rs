@@ -3,7 +3,7 @@
 //! It owns the groups and the offsets, and hands each request (`requests`), record (`replay`), timer and append result
 //! to the one that it is for. `reads` has the pure reads, and `steps` estimates the work of an operation.
 //!
-//! Invariant: the dispatcher uses the kinds of group, and no kind uses the dispatcher (`tests/layers.rs`).
+//! Invariant: the dispatcher uses the kinds of group, and no kind uses the dispatcher (`tests/rules/layers.rs`).
 
 mod reads;
 mod replay;
@@ -23,7 +23,7 @@ use super::{AppendCompletion, CoordinatorRecord, ExpectedMembers, GroupConfig, G
 use crate::runtime::{ReplayEnv, RequestToken, StateMachine, TransactionResult, WriteFailure, operation_error};
 use ottla_base::clock::Now;
 use ottla_base::errors::{ApiError, KafkaError};
-use ottla_base::strict::Strictness;
+use ottla_config::strict::Strictness;
 use ottla_metadata::MetadataImage;
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -16,7 +16,7 @@ use crate::group::{AppendCompletion, GroupCx, consumer, share, streams};
 use crate::memory::Held;
 use crate::runtime::{Replay, RequestToken};
 use ottla_base::errors::KafkaError;
-use ottla_base::strict::Leniency;
+use ottla_config::strict::Leniency;
 use ottla_record::generated::group::CoordinatorRecordKey;
 
 impl GroupCoordinator {

@@ -8,7 +8,6 @@
 //! given.
 
 use crate::group::modern::{Assigned, Partitions};
-use ottla_base::java;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The assignor's name in `group.share.assignors`.
@@ -27,19 +26,19 @@ pub struct Subscriber<'a> {
 /// Returns the target assignments in the order of `members`. `assignable` maps a topic name to its initialized
 /// partitions, sorted.
 pub fn assign<'a>(members: &[Subscriber<'_>], assignable: &dyn Fn(&str) -> &'a [Assigned]) -> Vec<Partitions> {
-    let order = java::hash_order_of_indexes(members.len(), 16, &|at| java::string_hash(members[at].id));
+    let order = ottla_java::hash_order_of_indexes(members.len(), 16, &|at| ottla_java::string_hash(members[at].id));
     let mut targets = vec![Vec::new(); members.len()];
     let mut distribute = |pool: PartitionPool<'_>| pool.distribute(&mut |member, one| targets[order[member]].push(one));
     if let Some(Subscriber { topics, .. }) = members.first()
         && members.iter().all(|member| member.topics == *topics)
     {
         // All members have the same subscription, so the partitions of all topics are balanced together.
-        let names = java::hash_order_of_indexes(topics.len(), java::copy_capacity(topics.len()), &|at| {
-            java::string_hash(&topics[at])
+        let names = ottla_java::hash_order_of_indexes(topics.len(), ottla_java::copy_capacity(topics.len()), &|at| {
+            ottla_java::string_hash(&topics[at])
         });
         distribute(PartitionPool {
             partitions: &names.into_iter().flat_map(|at| assignable(&topics[at])).copied().collect::<Vec<_>>(),
-            hash: |one| java::uuid_hash(one.topic_id).wrapping_mul(31).wrapping_add(one.partition),
+            hash: |one| ottla_java::uuid_hash(one.topic_id).wrapping_mul(31).wrapping_add(one.partition),
             subscribers: &(0..members.len()).collect::<Vec<_>>(),
             before: order.iter().map(|at| members[*at].before.all()).collect(),
         });
@@ -113,11 +112,14 @@ impl PartitionPool<'_> {
         let of_member = |before: &&[Assigned]| {
             let topics: Vec<_> = before.chunk_by(|one, next| one.topic_id == next.topic_id).collect();
             let mut had = Vec::new();
-            for at in java::hash_order_of_indexes(topics.len(), 16, &|at| java::uuid_hash(topics[at][0].topic_id)) {
-                let order =
-                    java::hash_order_of_indexes(topics[at].len(), java::copy_capacity(topics[at].len()), &|one| {
-                        topics[at][one].partition
-                    });
+            for at in
+                ottla_java::hash_order_of_indexes(topics.len(), 16, &|at| ottla_java::uuid_hash(topics[at][0].topic_id))
+            {
+                let order = ottla_java::hash_order_of_indexes(
+                    topics[at].len(),
+                    ottla_java::copy_capacity(topics[at].len()),
+                    &|one| topics[at][one].partition,
+                );
                 had.extend(order.into_iter().filter_map(|one| places.get(&topics[at][one])));
             }
             had
@@ -130,13 +132,13 @@ impl PartitionPool<'_> {
     fn kept(&self, had: &[Vec<usize>], sharing: usize, remaining: &mut [usize]) -> Vec<Vec<usize>> {
         let mut claims = vec![Vec::new(); self.partitions.len()];
         for (member, had) in had.iter().enumerate() {
-            let order = java::hash_order_of_indexes(had.len(), 16, &|at| (self.hash)(&self.partitions[had[at]]));
+            let order = ottla_java::hash_order_of_indexes(had.len(), 16, &|at| (self.hash)(&self.partitions[had[at]]));
             for (left, at) in order.into_iter().rev().enumerate() {
                 claims[had[at]].push((member, left < remaining[member]));
             }
         }
         let holders = |claims: Vec<(usize, bool)>| {
-            let order = java::hash_order_of_indexes(claims.len(), 16, &|at| claims[at].0 as i32);
+            let order = ottla_java::hash_order_of_indexes(claims.len(), 16, &|at| claims[at].0 as i32);
             let within_quota = order.into_iter().rev().filter(|at| claims[*at].1);
             let holders: Vec<usize> = within_quota.take(sharing).map(|at| claims[at].0).collect();
             holders.iter().for_each(|member| remaining[*member] -= 1);
@@ -153,8 +155,9 @@ impl PartitionPool<'_> {
         let mut added: Vec<usize> = all.filter(|place| !std::mem::replace(&mut is_seen[*place], true)).collect();
         // `computeIfAbsent` puts a key at the head of its bucket.
         added.reverse();
-        let order =
-            java::hash_order_of_indexes(count, (count + 1) * 4 / 3 + 1, &|at| (self.hash)(&self.partitions[added[at]]));
+        let order = ottla_java::hash_order_of_indexes(count, (count + 1) * 4 / 3 + 1, &|at| {
+            (self.hash)(&self.partitions[added[at]])
+        });
         order.into_iter().map(|at| added[at]).collect()
     }
 }

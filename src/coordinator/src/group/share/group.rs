@@ -11,7 +11,6 @@ use crate::memory::Memory;
 use crate::runtime::STEPS_LARGE;
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
-use ottla_base::java;
 use ottla_metadata::MetadataImage;
 use ottla_record::generated::group::{
     CoordinatorRecordKey as Key, CoordinatorRecordValue as Value, ShareGroupStatePartitionMetadataValue,
@@ -162,7 +161,7 @@ impl ShareGroup {
 fn describe_member(member: &ShareGroupMember, image: &MetadataImage) -> DescribedMember {
     let MemberMetadata { rack_id, client_id, client_host, subscribed_topic_names: mut topic_names } =
         MemberMetadata::clone(&member.metadata);
-    java::hash_order(&mut topic_names, |name| java::string_hash(name));
+    ottla_java::hash_order(&mut topic_names, |name| ottla_java::string_hash(name));
     DescribedMember {
         member_id: member.id.to_string(),
         member_epoch: member.current.epoch,

@@ -2,7 +2,6 @@
 
 use crate::group::modern::{Assigned, Partitions};
 use ottla_base::ids::Uuid;
-use ottla_base::java;
 use ottla_metadata::MetadataImage;
 use ottla_record::generated::group::{
     ShareGroupStatePartitionMetadataValue as Value, ShareGroupStatePartitionMetadataValueTopicInfo as TopicInfo,
@@ -48,7 +47,7 @@ impl StatePartitionMetadata {
         };
         let mut deleting_topics: Vec<_> =
             self.deleting.iter().map(|&topic_id| TopicInfo { topic_id, topic_name: name(topic_id) }).collect();
-        java::hash_order(&mut deleting_topics, |topic| java::uuid_hash(topic.topic_id));
+        ottla_java::hash_order(&mut deleting_topics, |topic| ottla_java::uuid_hash(topic.topic_id));
         Value {
             initializing_topics: topics(&self.initializing),
             initialized_topics: topics(&self.initialized),

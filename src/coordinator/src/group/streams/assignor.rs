@@ -8,7 +8,6 @@
 use super::api::TaskOffset;
 pub use super::configured::ConfiguredSubtopology;
 use super::tasks::{Role, Task, Tasks};
-use ottla_base::java;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,7 +31,7 @@ pub fn assign(
     subtopologies: &[ConfiguredSubtopology],
     standbys: usize,
 ) -> Vec<Tasks> {
-    let order = java::hash_order_of_indexes(members.len(), 16, &|at| java::string_hash(members[at].id));
+    let order = ottla_java::hash_order_of_indexes(members.len(), 16, &|at| ottla_java::string_hash(members[at].id));
     let slots = slots(members, &order, subtopologies);
     let copies: usize = slots.iter().map(|slot| if slot.is_stateful { 1 + standbys } else { 1 }).sum();
     let mut state = LocalState {
@@ -129,9 +128,11 @@ fn processes(members: &[AssignmentMemberSpec<'_>], order: &[usize]) -> Vec<Proce
         all[at].members.push(member);
     }
     all.reverse();
-    all.sort_by_cached_key(|it| java::hash_bucket(members[it.members[0]].process_id, buckets as u32) as usize);
+    all.sort_by_cached_key(|it| ottla_java::hash_bucket(members[it.members[0]].process_id, buckets as u32) as usize);
     for Process { members: threads, .. } in &mut all {
-        let order = java::hash_order_of_indexes(threads.len(), 16, &|at| java::string_hash(members[threads[at]].id));
+        let order = ottla_java::hash_order_of_indexes(threads.len(), 16, &|at| {
+            ottla_java::string_hash(members[threads[at]].id)
+        });
         *threads = order.into_iter().map(|at| threads[at]).collect();
     }
     all

@@ -8,7 +8,6 @@ use super::topology::{
     InternalTopic, Subtopology, Topology, copartitioned, inputs, internal_topics, invalid, required_topics, sorted,
 };
 use ottla_base::errors::ApiError;
-use ottla_base::java;
 use ottla_metadata::requests::CreatableTopic;
 use std::collections::BTreeMap;
 
@@ -48,7 +47,7 @@ pub type PartitionCount<'a> = &'a dyn Fn(&str) -> Option<i32>;
 impl ConfiguredTopology {
     pub fn new(topology: &Topology, partition_count: PartitionCount<'_>) -> Result<ConfiguredTopology, ApiError> {
         let mut parts: Vec<&Subtopology> = topology.subtopologies.iter().collect();
-        java::hash_order(&mut parts, |part| java::string_hash(&part.subtopology_id));
+        ottla_java::hash_order(&mut parts, |part| ottla_java::string_hash(&part.subtopology_id));
         let mut counter = Counter { parts, partition_count, decided: BTreeMap::new() };
         let mut configured = ConfiguredTopology::default();
         match counter.configure(topology, &mut configured) {
@@ -94,7 +93,7 @@ fn all_internal(topology: &Topology) -> Vec<&InternalTopic> {
     let mut places = BTreeMap::<&str, i32>::new();
     let mut all: Vec<&InternalTopic> = topology.subtopologies.iter().flat_map(internal_topics).collect();
     all.retain(|topic| places.insert(&topic.name, 0).is_none());
-    java::hash_order(&mut all, |topic| java::string_hash(&topic.name));
+    ottla_java::hash_order(&mut all, |topic| ottla_java::string_hash(&topic.name));
     all
 }
 
@@ -231,7 +230,7 @@ impl<'a> Counter<'a> {
 
     fn check_existing(&self, topology: &Topology, internal: &[&InternalTopic]) -> Result<(), Fault> {
         let mut required = required_topics(topology);
-        java::hash_order(&mut required, |name| java::string_hash(name));
+        ottla_java::hash_order(&mut required, |name| ottla_java::string_hash(name));
         let names: Vec<&str> = internal.iter().map(|topic| topic.name.as_str()).collect();
         let known = sorted(names.clone());
         for name in required.into_iter().filter(|name| known.binary_search(name).is_ok()) {

@@ -10,7 +10,7 @@ use crate::group::modern::{Env, Existing, MemberState, Protocol, Topics};
 use crate::group::records::group_metadata_tombstone;
 use crate::group::{ClassicGroupState, GroupState, Requester, TimerKey, TimerTask};
 use ottla_base::errors::{ApiError, KafkaError};
-use ottla_base::strict::Leniency;
+use ottla_config::strict::Leniency;
 use std::sync::Arc;
 
 pub(crate) fn heartbeat(

@@ -1,7 +1,6 @@
 //! The tasks that a member has, or is to have. A task is one partition of all topics that a subtopology reads.
 
 use crate::group::modern::Assignment;
-use ottla_base::java;
 use std::sync::Arc;
 
 /// Tasks of one role as requests and records list them: (subtopology, partitions).
@@ -120,7 +119,7 @@ impl Tasks {
     /// The tasks as lists with the subtopologies in the order of Java's hash maps, as in Kafka's heartbeat response.
     pub fn hashed_lists(&self) -> TaskLists {
         let mut lists = self.lists();
-        lists.iter_mut().for_each(|list| java::hash_order(list, |(id, _)| java::string_hash(id)));
+        lists.iter_mut().for_each(|list| ottla_java::hash_order(list, |(id, _)| ottla_java::string_hash(id)));
         lists
     }
 

@@ -8,7 +8,7 @@ use crate::loading::{LoadError, Loading};
 use ottla_base::clock::Now;
 use ottla_base::ids::ZERO_UUID;
 use ottla_base::rng::Rng;
-use ottla_base::storage::{SimStorage, Storage};
+use ottla_disk::{SimStorage, Storage};
 use ottla_record::batch::BatchBuilder;
 use ottla_storage::log::{AppendBatch, AppendOrigin, Log, LogConfig, OpenParams, ReadError};
 use std::path::Path;

@@ -5,7 +5,7 @@ use super::large::{beat, joining, send, set_topics};
 use crate::group::api::GroupRequest;
 use crate::group::consumer::api::{Heartbeat, ResolvedRegexes};
 use crate::group::{GroupConfig, GroupCoordinator};
-use ottla_base::strict::Strictness;
+use ottla_config::strict::Strictness;
 
 fn resolve(f: &mut Fixture) {
     let topics = vec![("t0".into(), vec!["t0".into()]), ("none".into(), Vec::new())];

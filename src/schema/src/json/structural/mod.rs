@@ -23,7 +23,7 @@ pub(super) mod spellings;
 
 use std::rc::Rc;
 
-use ottla_base::pattern::Searches;
+use ottla_java::pattern::Searches;
 
 use self::outline::{Class, Outline, Outlines, Scope};
 use super::Schema;

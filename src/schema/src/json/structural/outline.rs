@@ -6,7 +6,7 @@
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
-use ottla_base::java::{hash_order, string_hash};
+use ottla_java::{hash_order, string_hash};
 
 use crate::json::compile::{Draft, Links};
 use crate::json_text::{Json, Keys, Members};

@@ -7,7 +7,7 @@ use crate::kerberos::crypto::EncryptionType;
 use crate::kerberos::errors::ErrorCode;
 use crate::kerberos::keytab::KeytabError;
 use crate::kerberos::name::Principal;
-use ottla_base::config::ConfigError;
+use ottla_config::ConfigError;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TicketError {

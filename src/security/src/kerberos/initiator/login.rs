@@ -18,7 +18,7 @@ use crate::kerberos::keytab::{Keytab, KeytabError};
 use crate::kerberos::name::Principal;
 use crate::kerberos::options::Options;
 use aws_lc_rs::digest::{SHA256, digest};
-use ottla_base::config::ConfigError;
+use ottla_config::ConfigError;
 use std::io;
 
 pub const LOGGER: &str = "org.apache.kafka.common.security.kerberos.KerberosLogin";

@@ -11,7 +11,7 @@ use super::{Mechanism, oauthbearer};
 use crate::{Keys, Result};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ottla_base::config::ConfigError;
+use ottla_config::ConfigError;
 use serde_json::{Value, json};
 
 const MECHANISM: &str = "AWS_MSK_IAM";

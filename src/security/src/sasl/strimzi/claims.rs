@@ -73,7 +73,7 @@ impl Rules {
         };
         ensure(is_of_type, "Token type not set or not allowed")?;
         let is_for_us = self.audience.as_ref().is_none_or(|audience| match &claims["aud"] {
-            Value::String(all) => all.split(' ').any(|one| ottla_base::java::trim(one) == audience),
+            Value::String(all) => all.split(' ').any(|one| ottla_java::trim(one) == audience),
             Value::Array(all) => all.iter().any(|one| is(one, audience)),
             _ => false,
         });
@@ -96,7 +96,7 @@ impl Rules {
             let name = match claim {
                 Claim::Top(name) => text(&claims[name])?,
                 Claim::Nested(path) => {
-                    ottla_base::java::trim(&text(path.iter().fold(claims, |outer, name| &outer[name]))?).to_owned()
+                    ottla_java::trim(&text(path.iter().fold(claims, |outer, name| &outer[name]))?).to_owned()
                 }
             };
             (!name.is_empty()).then(|| format!("{prefix}{name}"))

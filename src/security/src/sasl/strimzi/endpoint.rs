@@ -131,7 +131,7 @@ fn trust(options: Options<'_>) -> Result<BTreeMap<String, String>> {
     };
     if let Some((name, value)) = store {
         // An empty value would silently fall back to the system's CAs.
-        if ottla_base::java::trim(value).is_empty() {
+        if ottla_java::trim(value).is_empty() {
             return Err(options.invalid(name, "is empty"));
         }
         keys.extend([(name, value), ("ssl.truststore.type", format)]);

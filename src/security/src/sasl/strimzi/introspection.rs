@@ -14,7 +14,7 @@ use super::endpoint::{Authorization, Endpoint};
 use super::options::Options;
 use crate::Result;
 use crate::http::Failure;
-use ottla_base::config::ConfigError;
+use ottla_config::ConfigError;
 use serde_json::Value;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};

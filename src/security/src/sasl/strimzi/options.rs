@@ -6,7 +6,7 @@
 use crate::jaas::Module;
 use crate::sasl::provider;
 use crate::{Keys, Result};
-use ottla_base::config::ConfigError;
+use ottla_config::ConfigError;
 use std::fmt::Display;
 
 const PREFIX: &str = "oauth.";
@@ -177,7 +177,7 @@ impl<'a> Options<'a> {
         if !is_from_network || provider::is_allowed(self.keys, url) {
             return Ok(());
         }
-        let url = ottla_base::config::secrets::shown_address(url);
+        let url = ottla_config::secrets::shown_address(url);
         Err(self.invalid(name, format!("is in a dynamic value, so -D{} has to list {url}", provider::ALLOWED)))
     }
 

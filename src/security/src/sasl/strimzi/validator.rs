@@ -9,7 +9,7 @@ use crate::jaas::Module;
 use crate::sasl::jwks::{Choice, Jwks, Renewal};
 use crate::sasl::jwt::{self, Jwt, TOKEN_BYTES_MAX};
 use crate::{Keys, Result};
-use ottla_base::config::ConfigError;
+use ottla_config::ConfigError;
 use std::sync::Arc;
 use std::time::Duration;
 

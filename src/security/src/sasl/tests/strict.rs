@@ -2,7 +2,7 @@
 
 use super::*;
 use base64::engine::general_purpose::STANDARD;
-use ottla_base::strict::Strictness;
+use ottla_config::strict::Strictness;
 
 const STRICT: Strictness = Strictness::strict(None);
 

@@ -8,7 +8,7 @@ use crate::tls::der::Der;
 use crate::tls::{Client, Server, explained, pem, server_name};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use ottla_base::config::SecurityProtocol;
+use ottla_config::SecurityProtocol;
 use rustls::{ClientConnection, Connection, ServerConnection};
 use tempfile::NamedTempFile;
 

@@ -5,8 +5,8 @@
 //!
 //! Invariant: an abandoned response is never applied. The session restarts if the leader would not repeat its contents.
 
-use crate::client::fetch::Session;
-use crate::client::fetched::Response;
+use crate::peers::fetch::Session;
+use crate::peers::fetched::Response;
 use ottla_net::task::boxed;
 use std::io;
 use tokio::task::JoinSet;

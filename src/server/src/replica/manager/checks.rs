@@ -2,7 +2,7 @@
 //! finds replicas whose active segment another program has deleted.
 
 use super::{Replica, ReplicaManager};
-use ottla_base::config::host_and_port;
+use ottla_config::host_and_port;
 use ottla_storage::log::ReadError;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

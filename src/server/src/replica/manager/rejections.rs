@@ -1,8 +1,8 @@
 //! Logs that are not opened although the disk would allow it, because serving them would destroy records.
 
 use super::ReplicaManager;
-use ottla_base::config::keys;
 use ottla_base::ids::Uuid;
+use ottla_config::keys;
 use ottla_metadata::changes::{Changes, LocalPartition, LocalReplicaChanges};
 use ottla_metadata::image::{ConfigResource, MetadataImage};
 use ottla_storage::log::topic_id::try_read_topic_id;

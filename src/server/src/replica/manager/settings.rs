@@ -2,10 +2,10 @@
 
 use super::ReplicaManager;
 use crate::replica::recovery;
-use ottla_base::config::releases::{TopicRules, is_in_older_release};
-use ottla_base::config::topic::{self, TopicOverrides};
-use ottla_base::config::{BrokerConfig, TopicSettings, keys};
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
+use ottla_config::releases::{TopicRules, is_in_older_release};
+use ottla_config::topic::{self, TopicOverrides};
+use ottla_config::{BrokerConfig, TopicSettings, keys};
 use ottla_metadata::image::MetadataImage;
 use ottla_storage::remote_log::metadata_topic;
 use std::collections::BTreeSet;

@@ -6,12 +6,12 @@ use crate::replica::cleaner::{self, Look};
 use crate::replica::log_config;
 use crate::replica::replica::ProduceToken;
 use ottla_base::clock::SystemClock;
-use ottla_base::config::releases::TopicRules;
-use ottla_base::config::topic::TopicOverrides;
-use ottla_base::config::{Settings, Sources};
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_base::ids::DIRECTORY_LOST;
-use ottla_base::storage::{DirEntry, File, OpenMode, SimStorage};
+use ottla_config::releases::TopicRules;
+use ottla_config::topic::TopicOverrides;
+use ottla_config::{Settings, Sources};
+use ottla_disk::{DirEntry, File, OpenMode, SimStorage};
 use ottla_metadata::changes::{LocalPartition, LocalReplicaChanges};
 use ottla_metadata::image::MetadataImage;
 use ottla_metadata::partition::{LeaderRecoveryState, PartitionRegistration};
@@ -945,7 +945,7 @@ fn only_the_invalid_override_is_ignored_and_no_records_are_deleted() {
     let everything = of(&[("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")]);
     assert_eq!(valid_overrides(of(&[("retention.ms", "x"), ("retention.bytes", "5")]), current), everything);
     // Kafka 3.6 rejects only the first of these.
-    let older = TopicRules::of(ottla_base::strict::Strictness::strict(Some("3.6")));
+    let older = TopicRules::of(ottla_config::strict::Strictness::strict(Some("3.6")));
     let mixed = [("flush.messages", "0"), ("segment.bytes", "200"), ("message.timestamp.difference.max.ms", "5")];
     assert_eq!(valid_overrides(of(&mixed), older), of(&mixed[1..]));
 }

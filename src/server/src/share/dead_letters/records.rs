@@ -178,7 +178,7 @@ mod tests {
     use super::*;
     use ottla_base::clock::Now;
     use ottla_base::ids::Uuid;
-    use ottla_base::storage::SimStorage;
+    use ottla_disk::SimStorage;
     use ottla_replication::share_partition::Span;
     use ottla_storage::log::{Log, LogConfig, OpenParams, TailCache};
     use std::path::Path;

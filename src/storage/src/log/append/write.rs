@@ -10,7 +10,7 @@ use crate::log::tail::{Contents, TailBatch};
 use crate::log::txn_index::AbortedTxn;
 use crate::log::{Log, LogEffect};
 use ottla_base::clock::Now;
-use ottla_base::storage::File;
+use ottla_disk::File;
 use ottla_record::batch::RECORD_BATCH_OVERHEAD;
 use smallvec::SmallVec;
 use std::io::{self, IoSlice};

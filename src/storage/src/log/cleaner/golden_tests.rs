@@ -9,7 +9,7 @@ use super::super::tests::now;
 use super::super::{AppendBatch, AppendOrigin, OpenParams};
 use super::*;
 use ottla_base::rng::Rng;
-use ottla_base::storage::{DiskStorage, SyncMode};
+use ottla_disk::{DiskStorage, SyncMode};
 use ottla_record::batch::{BatchBuilder, Record, TimestampType, records};
 use ottla_record::compression::{Compression, CompressionType};
 use std::fmt::Write;

@@ -8,7 +8,7 @@ use super::{BUFFER_BYTES, CleanError, Cleaning, classify_sync_error, uncleanable
 use crate::log::error::StorageError;
 use crate::log::files::lock;
 use crate::log::segment::Segment;
-use ottla_base::storage::File;
+use ottla_disk::File;
 use ottla_record::batch::BatchHeader;
 use std::sync::Arc;
 

@@ -6,8 +6,8 @@ use super::super::{AppendBatch, AppendOrigin, FetchPlan, OpenParams};
 use super::*;
 use bytes::Bytes;
 use ottla_base::rng::Rng;
-use ottla_base::storage::{SimStorage, Storage};
 use ottla_base::work_memory::Budget;
+use ottla_disk::{SimStorage, Storage};
 use ottla_record::batch::{BatchBuilder, BatchError, RECORDS_OFFSET, RecordView, batches, for_each_record, records};
 use ottla_record::compression::{Compression, CompressionType, decompress};
 use ottla_seed_runner::{fault_points, size};
@@ -192,7 +192,7 @@ fn one_of_several_replicas_ends_where_a_segment_above_the_recovery_point_is_shor
     }
     drop(log);
     let second = Path::new(DIR).join(crate::log::file_name(1, ".log"));
-    disk.open(&second, ottla_base::storage::OpenMode::ReadWrite).unwrap().set_len(0).unwrap();
+    disk.open(&second, ottla_disk::OpenMode::ReadWrite).unwrap().set_len(0).unwrap();
     let end = |is_replicated, recovery_point, cleaned_offset| {
         let params = OpenParams {
             clean_shutdown: false,

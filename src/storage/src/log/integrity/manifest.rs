@@ -18,7 +18,7 @@ use crate::log::error::StorageError;
 use crate::log::files::{LogFiles, remove_if_exists};
 use crate::log::segment::Segment;
 use crate::log::unsynced::Unsynced;
-use ottla_base::storage::OpenMode;
+use ottla_disk::OpenMode;
 use std::fmt::Write;
 use std::io;
 use std::ops::Range;

@@ -6,7 +6,7 @@
 use crate::log::error::StorageError;
 use crate::log::files::{LOG_SUFFIX, LogFiles, file_name};
 use crate::log::reader::BatchPosition;
-use ottla_base::storage::{File, OpenMode};
+use ottla_disk::{File, OpenMode};
 use ottla_record::batch::{BatchHeader, HEADER_SIZE_UP_TO_MAGIC, LENGTH_OFFSET, LOG_OVERHEAD, RECORD_BATCH_OVERHEAD};
 use std::io;
 use std::ops::Range;

@@ -25,7 +25,7 @@ use crate::log::files::{
 use crate::log::recovery::load_context::LoadContext;
 use crate::log::segment::Segment;
 use crate::log::{EpochCache, LogSnapshot};
-use ottla_base::storage::{DirEntry, Failure};
+use ottla_disk::{DirEntry, Failure};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;

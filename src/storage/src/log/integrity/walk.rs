@@ -8,7 +8,7 @@
 use super::salvage::{intact_batch_at, next_intact_batch};
 use crate::log::error::StorageError;
 use crate::log::reader::{BatchPosition, BatchReader, Next};
-use ottla_base::storage::File;
+use ottla_disk::File;
 use ottla_record::batch::BatchHeader;
 use std::io;
 use std::sync::Arc;

@@ -9,7 +9,7 @@ use super::snapshots::{decode_snapshot, remove_snapshot};
 use super::{
     BatchMetadata, CompletedTxn, NUM_BATCHES_TO_RETAIN, Pending, ProducerStateEntry, ProducerStateManager, UNDATED,
 };
-use ottla_base::storage::Failure;
+use ottla_disk::Failure;
 use ottla_record::batch::BatchHeader;
 use std::io;
 use std::ops::{Range, RangeBounds};

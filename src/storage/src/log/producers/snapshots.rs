@@ -3,8 +3,8 @@
 use super::{BatchMetadata, ProducerStateEntry, ProducerStateManager};
 use crate::log::MAX_OFFSET;
 use crate::log::files::{LogFiles, SNAPSHOT_SUFFIX, file_name, offset_of_name, remove_if_exists, rename_if_exists};
-use ottla_base::storage::{Failure, OpenMode};
 use ottla_base::wire::{CLASSIC, Reader, Source};
+use ottla_disk::{Failure, OpenMode};
 use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;

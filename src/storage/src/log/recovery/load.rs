@@ -32,7 +32,7 @@ use crate::log::producers::{ProducerStateManager, snapshot_offsets};
 use crate::log::segment::{Segment, SegmentFiles};
 use crate::log::{Active, EpochCache, Health, Log, LogConfig, MAX_OFFSET};
 use ottla_base::clock::Now;
-use ottla_base::storage::{DirEntry, File, Link, OpenMode, Storage};
+use ottla_disk::{DirEntry, File, Link, OpenMode, Storage};
 use ottla_record::batch::{BatchHeader, RECORD_BATCH_OVERHEAD};
 use std::collections::BTreeMap;
 use std::io;

@@ -3,7 +3,7 @@
 use crate::log::LostOffsets;
 use crate::log::error::StorageError;
 use crate::log::files::{DELETED_SUFFIX, LogFiles, remove_if_exists};
-use ottla_base::storage::{File, OpenMode};
+use ottla_disk::{File, OpenMode};
 use ottla_record::batch::BatchHeader;
 use std::collections::VecDeque;
 use std::io;

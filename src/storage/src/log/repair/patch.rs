@@ -4,7 +4,7 @@ use super::new_segments::{NewSegments, Scratch};
 use crate::log::epochs::{EpochCache, EpochEntry};
 use crate::log::error::AppendError;
 use crate::log::integrity::lost_offsets::LostOffsets;
-use ottla_base::storage::File;
+use ottla_disk::File;
 use ottla_record::batch::BatchHeader;
 use std::sync::Arc;
 

@@ -9,7 +9,7 @@ use crate::log::files::LogFiles;
 use crate::log::integrity::lost_offsets::LostOffsets;
 use crate::log::reader::{BatchReader, Next};
 use crate::log::segment::Segment;
-use ottla_base::storage::File;
+use ottla_disk::File;
 use std::ops::Range;
 use std::sync::Arc;
 use std::{fmt, io};

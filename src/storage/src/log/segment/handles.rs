@@ -7,7 +7,7 @@ use super::Segment;
 use crate::log::error::StorageError;
 use crate::log::files::lock;
 use crate::log::open_files::{FileSlot, Hold};
-use ottla_base::storage::File;
+use ottla_disk::File;
 use std::io;
 use std::sync::Arc;
 

@@ -6,7 +6,7 @@ use super::SegmentFiles;
 use crate::log::files::{INDEX_SUFFIX, LogFiles, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX, file_name};
 use crate::log::index::{IndexFile, OffsetEntry, TimeEntry};
 use crate::log::txn_index::TxnIndex;
-use ottla_base::storage::Failure;
+use ottla_disk::Failure;
 use ottla_record::batch::BatchHeader;
 use std::io;
 

@@ -4,7 +4,7 @@ use super::{REACH, Segment};
 use crate::log::error::ReadError;
 use crate::log::integrity::salvage::{may_be_marker, next_intact_batch};
 use crate::log::reader::BatchPosition;
-use ottla_base::storage::File;
+use ottla_disk::File;
 use ottla_record::batch::{BatchError, BatchHeader, RECORD_BATCH_OVERHEAD, verify_stored_crc};
 use std::sync::Arc;
 

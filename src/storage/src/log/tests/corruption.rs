@@ -4,7 +4,7 @@
 use super::{batch, now, producer_batch};
 use crate::log::*;
 use bytes::Bytes;
-use ottla_base::storage::{OpenMode, SimStorage, Storage};
+use ottla_disk::{OpenMode, SimStorage, Storage};
 use ottla_record::batch::{BatchBuilder, BatchHeader, legacy, stored_batches, verify_stored_crc};
 use ottla_record::compression::{Compression, CompressionType, compress};
 use std::path::{Path, PathBuf};

@@ -10,7 +10,7 @@ use crate::log::index::{OffsetEntry, TimeEntry};
 use crate::log::*;
 use crate::log_dirs::checkpoints;
 use bytes::Bytes;
-use ottla_base::storage::{OpenMode, SimStorage, Storage};
+use ottla_disk::{OpenMode, SimStorage, Storage};
 use ottla_record::batch::{BatchBuilder, BatchHeader, batches};
 use ottla_seed_runner::{Seeds, catch, fault_points, size};
 use std::collections::{BTreeMap, BTreeSet};

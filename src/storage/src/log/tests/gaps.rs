@@ -7,7 +7,7 @@ use crate::log::integrity::manifest::MANIFEST;
 use crate::log::integrity::salvage::aside_bytes;
 use crate::log::*;
 use bytes::Bytes;
-use ottla_base::storage::{OpenMode, SimStorage, Storage};
+use ottla_disk::{OpenMode, SimStorage, Storage};
 use ottla_record::batch::{BatchBuilder, stored_batches};
 use std::path::Path;
 

@@ -4,7 +4,7 @@
 
 use super::now;
 use crate::log::*;
-use ottla_base::storage::{DiskStorage, SyncMode};
+use ottla_disk::{DiskStorage, SyncMode};
 use ottla_record::batch::BatchBuilder;
 use ottla_record::compression::{Compression, CompressionType};
 use std::path::Path;

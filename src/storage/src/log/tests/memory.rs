@@ -4,7 +4,7 @@ use super::{EPOCH, now, offsets};
 use crate::log::repair::patch::Content;
 use crate::log::*;
 use bytes::Bytes;
-use ottla_base::storage::{OpenMode, SimStorage, Storage};
+use ottla_disk::{OpenMode, SimStorage, Storage};
 use ottla_record::batch::BatchBuilder;
 
 /// Creates requests and responses, and counts those that are still allocated.

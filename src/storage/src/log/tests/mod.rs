@@ -27,7 +27,7 @@ mod syncs;
 use super::{AppendBatch, Log, LogConfig, OpenParams};
 use bytes::Bytes;
 use ottla_base::clock::Now;
-use ottla_base::storage::{DiskStorage, SyncMode};
+use ottla_disk::{DiskStorage, SyncMode};
 use ottla_record::batch::{BatchBuilder, batches};
 use std::sync::Arc;
 

@@ -11,7 +11,7 @@ use crate::log_dirs::checkpoints::{self, LOG_START_OFFSET, RECOVERY_POINT};
 use crate::log_dirs::names::{DirKind, log_dir_name, suffixed_dir_name};
 use crate::log_dirs::scan::{check_duplicate_logs, settle_replaced};
 use crate::log_dirs::{LogDirScan, LogToOpen, scan_log_dir};
-use ottla_base::storage::{SimStorage, Storage};
+use ottla_disk::{SimStorage, Storage};
 use ottla_record::batch::{BatchBuilder, batches};
 use ottla_seed_runner::{Seeds, catch, fault_points, size};
 use std::path::Path;

@@ -5,7 +5,7 @@ use crate::log::*;
 use bytes::Bytes;
 use ottla_base::ids::random_uuid;
 use ottla_base::rng::Rng;
-use ottla_base::storage::{DiskStorage, SimStorage, SyncMode};
+use ottla_disk::{DiskStorage, SimStorage, SyncMode};
 use ottla_record::batch::{BatchBuilder, BatchHeader};
 
 fn append(log: &mut Log, batch: AppendBatch) -> AppendInfo {

@@ -3,7 +3,7 @@
 use super::{EPOCH, batch, now, offsets, open, producer_batch};
 use crate::log::*;
 use bytes::Bytes;
-use ottla_base::storage::{DiskStorage, SyncMode};
+use ottla_disk::{DiskStorage, SyncMode};
 use ottla_record::batch::BatchBuilder;
 
 /// A batch of two records. Its base offset lies outside the CRC.

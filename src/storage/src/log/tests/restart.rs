@@ -7,7 +7,7 @@ use crate::log::cleaner::{Candidate, CleanerConfig};
 use crate::log::producers::EndTxnMarker;
 use crate::log::*;
 use bytes::Bytes;
-use ottla_base::storage::{OpenMode, SimStorage, Storage};
+use ottla_disk::{OpenMode, SimStorage, Storage};
 use ottla_record::batch::record::records;
 use ottla_record::batch::{BatchBuilder, BatchHeader, RECORDS_OFFSET, batches};
 use ottla_seed_runner::{Seeds, fault_points, size};

@@ -3,7 +3,7 @@
 use super::{EPOCH, now, offsets};
 use crate::log::cleaner::{Candidate, CleanError, CleanerConfig};
 use crate::log::*;
-use ottla_base::storage::{SimStorage, Storage};
+use ottla_disk::{SimStorage, Storage};
 use ottla_record::batch::BatchBuilder;
 use std::path::Path;
 

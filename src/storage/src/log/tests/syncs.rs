@@ -3,8 +3,8 @@
 use super::{EPOCH, batch, now};
 use crate::log::repair::Replacement;
 use crate::log::*;
-use ottla_base::config::topic::Tiering;
-use ottla_base::storage::{SimStorage, Storage};
+use ottla_config::topic::Tiering;
+use ottla_disk::{SimStorage, Storage};
 use ottla_record::batch::BatchBuilder;
 use std::io::ErrorKind;
 use std::sync::Weak;

@@ -14,8 +14,8 @@
 
 use crate::log_dirs::meta_properties::{META_PROPERTIES, MetaProperties};
 use ottla_base::ids::{Uuid, uuid_to_text};
-use ottla_base::storage::{Failure, File, FileId, Identity, OpenMode, Storage};
 use ottla_base::sync::Mutex;
+use ottla_disk::{Failure, File, FileId, Identity, OpenMode, Storage};
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};

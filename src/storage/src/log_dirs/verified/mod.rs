@@ -21,7 +21,7 @@ use super::state::probe_writable;
 use crate::log::StorageError;
 use dir::VerifiedDir;
 use ottla_base::ids::Uuid;
-use ottla_base::storage::{DirEntry, File, OpenMode, Space, Storage};
+use ottla_disk::{DirEntry, File, OpenMode, Space, Storage};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -14,7 +14,7 @@
 
 use super::dir::VerifiedDir;
 use crate::log_dirs::names::parse_dir_name;
-use ottla_base::storage::Storage;
+use ottla_disk::Storage;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 

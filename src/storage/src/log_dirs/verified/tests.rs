@@ -4,7 +4,7 @@ use crate::log_dirs::MetaProperties;
 use crate::log_dirs::names::parse_dir_name;
 use ottla_base::clock::Now;
 use ottla_base::rng::Rng;
-use ottla_base::storage::{SimStorage, copy_file};
+use ottla_disk::{SimStorage, copy_file};
 use std::collections::BTreeSet;
 
 const ID: Uuid = Uuid::from_u128(200);

@@ -1,17 +1,17 @@
 //! The offsets of a topic's partitions, and the waits for them to change.
 
+use crate::admin_client::ask_within;
+use crate::admin_client::offsets::{self, OffsetSpec};
 use crate::http::controls::start::partitions_of;
 use crate::http::ui::transaction_ids;
-use crate::node::Node;
-use crate::server::admin_client::ask_within;
-use crate::server::admin_client::offsets::{self, OffsetSpec};
-use crate::time;
 use ottla_base::errors::KafkaError;
 use ottla_client::text;
 use ottla_metadata::TopicImage;
 use ottla_net::task::boxed;
+use ottla_net::time;
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use ottla_protocol::messages::{FetchRequest, ListTransactionsRequest, TransactionalId};
+use ottla_server::node::Node;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -5,15 +5,15 @@
 
 use super::logs;
 use super::query::Query;
+use crate::admin_client::offsets::{self, OffsetSpec};
 use crate::http::controls::start::partitions_of;
 use crate::http::ui::{Selector, Skipped, describe_transactions, document};
 use crate::http::{User, fields};
-use crate::node::Node;
-use crate::server::admin_client::offsets::{self, OffsetSpec};
-use crate::time;
 use ottla_base::ids::{TRANSACTION_STATE_TOPIC, is_internal_topic};
 use ottla_metadata::TopicImage;
 use ottla_metadata::acl::{Operation, Resource};
+use ottla_net::time;
+use ottla_server::node::Node;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

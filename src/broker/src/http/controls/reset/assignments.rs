@@ -1,13 +1,13 @@
 //! The members of a group of any type, with their partitions.
 
-use crate::node::Node;
-use crate::server::admin_client::ask;
-use crate::server::admin_client::offsets::{Group, Partition};
+use crate::admin_client::ask;
+use crate::admin_client::offsets::{Group, Partition};
 use ottla_client::text;
 use ottla_protocol::messages::{
     ConsumerGroupDescribeRequest, DescribeGroupsRequest, ShareGroupDescribeRequest, StreamsGroupDescribeRequest,
 };
 use ottla_record::generated::consumer_protocol::ConsumerProtocolAssignment;
+use ottla_server::node::Node;
 use std::sync::Arc;
 
 #[derive(Debug)]

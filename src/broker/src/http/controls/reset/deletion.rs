@@ -6,11 +6,11 @@
 use crate::http::controls::nodes::{Nodes, ResetStep, Step};
 use crate::http::controls::support::{ask_controller, retry};
 use crate::http::{HttpResult, Rejection};
-use crate::node::Node;
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, Uuid, is_internal_topic};
 use ottla_metadata::TopicImage;
 use ottla_metadata::notes::{FormerTopic, Note, NoteKind};
 use ottla_metadata::requests::{Request, Reset};
+use ottla_server::node::Node;
 use std::sync::Arc;
 
 const WHAT: &str = "topics cannot be deleted";

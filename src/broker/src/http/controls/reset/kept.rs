@@ -1,15 +1,15 @@
 //! `keep_topics`: the topics are deleted like all others, and created again with their settings. Each partition then
 //! starts at its former end, so that to a client its records were deleted as by DeleteRecords.
 
+use crate::admin_client::offsets::{self, OffsetSpec};
 use crate::http::controls::nodes::{Nodes, ResetStep, Step};
 use crate::http::controls::snapshots::{self, Snapshot};
 use crate::http::controls::support::{TIMEOUT, wait_until};
 use crate::http::{HttpResult, Rejection};
-use crate::node::Node;
-use crate::server::admin_client::offsets::{self, OffsetSpec};
-use crate::time::Instant;
 use ottla_metadata::requests::CreatableTopic;
 use ottla_metadata::{MetadataImage, TopicImage};
+use ottla_net::time::Instant;
+use ottla_server::node::Node;
 use std::sync::Arc;
 
 #[derive(Debug, Default)]

@@ -11,21 +11,21 @@
 
 use super::assignments::{Member, members};
 use super::kept::with_same_leaders;
+use crate::admin_client::alive_brokers;
+use crate::admin_client::offsets::{self, Group, OffsetSpec, Partition};
 use crate::http::controls::nodes::{Nodes, ResetStep, Step};
 use crate::http::controls::snapshots;
 use crate::http::controls::support::retry;
 use crate::http::{HttpResult, Rejection};
-use crate::node::Node;
-use crate::node::consumers::Fetched;
-use crate::node::controls::Controls;
-use crate::server::admin_client::alive_brokers;
-use crate::server::admin_client::offsets::{self, Group, OffsetSpec, Partition};
-use crate::time::{self, Instant};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::requests::CreatableTopic;
 use ottla_net::task::boxed;
+use ottla_net::time::{self, Instant};
+use ottla_server::node::Node;
+use ottla_server::testing::state::consumers::Fetched;
+use ottla_server::testing::state::controls::Controls;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -2,12 +2,9 @@
 //! missing topic is recreated.
 
 use super::assignments::members;
+use crate::admin_client::offsets::Group;
 use crate::http::HttpResult;
 use crate::http::controls::support::{rejected, retry};
-use crate::node::Node;
-use crate::node::controls::Controls;
-use crate::server::admin_client::offsets::Group;
-use crate::time;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::ZERO_UUID;
 use ottla_coordinator::group::api::{
@@ -15,6 +12,9 @@ use ottla_coordinator::group::api::{
 };
 use ottla_coordinator::group::{GroupRequest, GroupResponse, Requester};
 use ottla_net::task::boxed;
+use ottla_net::time;
+use ottla_server::node::Node;
+use ottla_server::testing::state::controls::Controls;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,17 +1,17 @@
 //! One node's part of a snapshot: how its logs are read, and written back.
 
 use super::groups::GroupCopy;
-use crate::errors;
 use crate::http::controls::nodes::Generation;
 use crate::http::controls::support::{TIMEOUT, wait_until};
 use crate::http::{HttpResult, Rejection};
-use crate::node::Node;
-use crate::replica::Replica;
-use crate::time::Instant;
 use bytes::Bytes;
 use ottla_base::ids::is_internal_topic;
 use ottla_metadata::MetadataImage;
+use ottla_net::time::Instant;
 use ottla_record::batch::stored_batches;
+use ottla_server::errors;
+use ottla_server::node::Node;
+use ottla_server::replica::Replica;
 use ottla_storage::log::{LogSnapshot, ReadError};
 use std::ops::Range;
 use std::sync::Arc;

@@ -1,11 +1,9 @@
 //! A group's part of a snapshot: its offsets, or its share state. Members are not kept, and join again.
 
-use crate::coordinator::persister;
+use crate::admin_client::offsets::{self, Group, Partition, Position};
+use crate::admin_client::{ask, checked};
 use crate::http::HttpResult;
 use crate::http::controls::support::{rejected, retry};
-use crate::node::Node;
-use crate::server::admin_client::offsets::{self, Group, Partition, Position};
-use crate::server::admin_client::{ask, checked};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, is_internal_topic};
 use ottla_client::text;
@@ -15,6 +13,8 @@ use ottla_protocol::messages::alter_share_group_offsets_request::{
 };
 use ottla_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use ottla_protocol::messages::{AlterShareGroupOffsetsRequest, OffsetCommitRequest};
+use ottla_server::node::Node;
+use ottla_server::shards::persister;
 use std::sync::Arc;
 
 /// The bytes that a partition counts towards the memory limit, besides its metadata or its batches.

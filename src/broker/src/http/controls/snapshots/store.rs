@@ -6,15 +6,15 @@
 
 use super::copy::{LogCopy, NodeCopy};
 use super::groups::GroupCopy;
+use crate::admin_client::offsets::Position;
 use crate::http::controls::nodes::Generation;
 use crate::http::controls::state_file::{self, corrupt};
 use crate::http::fields::invalid;
 use crate::http::{HttpResult, Rejection};
-use crate::node::Node;
-use crate::server::admin_client::offsets::Position;
 use hyper::StatusCode;
 use ottla_base::sync::Mutex;
 use ottla_coordinator::share_state::{ShareState, StateBatch};
+use ottla_server::node::Node;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;

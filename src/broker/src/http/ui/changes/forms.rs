@@ -2,12 +2,12 @@
 
 use super::writer::Writer;
 use crate::http::{Fields, HttpResult};
-use crate::node::configs;
-use ottla_base::config::{Scope, documentation};
 use ottla_base::ids::is_internal_topic;
+use ottla_config::{Scope, documentation};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_registry::call::Call;
 use ottla_registry::request::Request;
+use ottla_server::node::configs;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

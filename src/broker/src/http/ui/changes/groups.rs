@@ -3,10 +3,10 @@
 //! Invariant: a reset commits exactly the offsets of its preview, and only if the topic ids are unchanged.
 
 use super::writer::{Writer, checked, missing_result, topic_id};
+use crate::admin_client::offsets::{self, Group, OffsetSpec, Partition};
 use crate::http::fields::unknown;
 use crate::http::ui::groups::find;
 use crate::http::{Fields, HttpResult, Rejection};
-use crate::server::admin_client::offsets::{self, Group, OffsetSpec, Partition};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, uuid_to_text};
 use ottla_client::text;

@@ -12,7 +12,7 @@ mod writer;
 use self::writer::{IN_DOUBT, Writer};
 use super::allowance::Lease;
 use crate::http::{HttpResult, Rejection, User};
-use crate::node::Node;
+use ottla_server::node::Node;
 use serde_json::Value;
 use std::sync::Arc;
 

@@ -5,10 +5,8 @@
 //!
 //! Invariant: a change is a Kafka request, or a call of the schema registry, with the permissions of the user.
 
+use crate::as_user;
 use crate::http::{HttpResult, Rejection, User, schema_registry};
-use crate::node::Node;
-use crate::security::authorization::OneLine;
-use crate::server::as_user;
 use hyper::StatusCode;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{Uuid, uuid_from_text};
@@ -16,6 +14,8 @@ use ottla_client::{Request, StrBytes};
 use ottla_metadata::TopicImage;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_registry::call::Call;
+use ottla_server::access::authorization::OneLine;
+use ottla_server::node::Node;
 use serde_json::Value;
 use std::sync::Arc;
 

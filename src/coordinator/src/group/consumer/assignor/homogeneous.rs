@@ -2,7 +2,6 @@
 //! member keeps its partitions up to its quota, and the other partitions go to the members that are below theirs.
 
 use super::{Subscriber, Topic};
-use ottla_base::java;
 use std::collections::HashMap;
 
 /// The index of a topic in `topics`, and a partition of that topic.
@@ -38,12 +37,13 @@ fn maybe_revoke_partitions(
         // default capacity of 16, and over a copied `HashSet` of each topic's partitions. Any order would be balanced,
         // but only this one revokes the same partitions as Kafka.
         let by_topic: Vec<_> = subscriber.before.all().chunk_by(|one, next| one.topic_id == next.topic_id).collect();
-        let topic_order =
-            java::hash_order_of_indexes(by_topic.len(), 16, &|at| java::uuid_hash(by_topic[at][0].topic_id));
+        let topic_order = ottla_java::hash_order_of_indexes(by_topic.len(), 16, &|at| {
+            ottla_java::uuid_hash(by_topic[at][0].topic_id)
+        });
         for owned in topic_order.into_iter().map(|at| by_topic[at]) {
             let Some(&topic_index) = topic_indexes.get(&owned[0].topic_id) else { continue };
-            let capacity = java::copy_capacity(owned.len());
-            for at in java::hash_order_of_indexes(owned.len(), capacity, &|at| owned[at].partition) {
+            let capacity = ottla_java::copy_capacity(owned.len());
+            for at in ottla_java::hash_order_of_indexes(owned.len(), capacity, &|at| owned[at].partition) {
                 let partition = usize::try_from(owned[at].partition).unwrap_or(usize::MAX);
                 match topics[topic_index].owners.get(partition) {
                     Some(owner) if *owner == Some(member) && quota > 0 => quota -= 1,

@@ -12,7 +12,6 @@ mod tests;
 
 use crate::group::modern::{Assigned, Partitions};
 use ottla_base::ids::Uuid;
-use ottla_base::java;
 use std::cmp::Ordering;
 use std::collections::HashMap;
 
@@ -54,7 +53,7 @@ impl Assignor {
     /// Returns the target assignments in the order of `members`. `is_homogeneous` is whether all members have the same
     /// subscription.
     pub fn assign(self, members: &[Subscriber<'_>], is_homogeneous: bool, lookup: Lookup<'_>) -> Vec<Partitions> {
-        let order = java::hash_order_of_indexes(members.len(), 16, &|at| java::string_hash(members[at].id));
+        let order = ottla_java::hash_order_of_indexes(members.len(), 16, &|at| ottla_java::string_hash(members[at].id));
         let walked: Vec<Subscriber<'_>> = order.iter().map(|at| members[*at]).collect();
         let mut topics = subscribed(&walked, is_homogeneous, lookup);
         match self {
@@ -129,11 +128,13 @@ fn subscribed(members: &[Subscriber<'_>], is_homogeneous: bool, lookup: Lookup<'
 /// The topics of a member that exist, in the order in which Kafka walks them.
 fn existing(subscriber: &Subscriber<'_>, lookup: Lookup<'_>) -> impl Iterator<Item = (Uuid, usize)> + use<> {
     let names: Vec<&String> = subscriber.topics.into_iter().flatten().collect();
-    let order =
-        java::hash_order_of_indexes(names.len(), java::copy_capacity(names.len()), &|at| java::string_hash(names[at]));
+    let order = ottla_java::hash_order_of_indexes(names.len(), ottla_java::copy_capacity(names.len()), &|at| {
+        ottla_java::string_hash(names[at])
+    });
     let found: Vec<(Uuid, usize)> = order.into_iter().filter_map(|at| lookup(names[at])).collect();
-    let order =
-        java::hash_order_of_indexes(found.len(), java::copy_capacity(names.len()), &|at| java::uuid_hash(found[at].0));
+    let order = ottla_java::hash_order_of_indexes(found.len(), ottla_java::copy_capacity(names.len()), &|at| {
+        ottla_java::uuid_hash(found[at].0)
+    });
     order.into_iter().map(move |at| found[at])
 }
 

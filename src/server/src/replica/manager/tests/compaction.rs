@@ -1,7 +1,7 @@
 //! The disk space and the memory that compaction needs.
 
 use super::*;
-use ottla_base::storage::Space;
+use ottla_disk::Space;
 use ottla_record::batch::BatchHeader;
 use ottla_storage::log::{LogConfig, LogSnapshot, ReadError};
 use std::sync::atomic::{AtomicU64, Ordering};

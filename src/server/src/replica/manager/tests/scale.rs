@@ -56,7 +56,8 @@ fn a_timed_flush_locks_no_other_partition() {
             for end in 1..=3 {
                 node.append(&written).unwrap();
                 while written.with_partition(|partition, _| partition.log().flushed_end_offset()) < end {
-                    let changed = node.runtime.block_on(async { crate::time::timeout(TIMEOUT, changes.wait()).await });
+                    let changed =
+                        node.runtime.block_on(async { ottla_net::time::timeout(TIMEOUT, changes.wait()).await });
                     assert!(changed.is_ok(), "record {end} is not flushed");
                 }
             }
@@ -81,7 +82,7 @@ fn idle_logs_ask_for_their_flush_only_when_the_disk_is_free() {
     let mut changes = node.manager.changes();
     drop(busy);
     while flushed_end(&idle) == 0 {
-        let changed = node.runtime.block_on(async { crate::time::timeout(TIMEOUT, changes.wait()).await });
+        let changed = node.runtime.block_on(async { ottla_net::time::timeout(TIMEOUT, changes.wait()).await });
         assert!(changed.is_ok(), "the idle log is not flushed");
     }
     let _drained = node.runtime.block_on(permits.acquire_many(count)).unwrap();

@@ -1,0 +1,281 @@
+//! Connects `mask` to the copy: gives each topic its masks and the secret, passes on each record with its schemas, and
+//! words the result.
+
+use super::directory::Directory;
+use super::error::{CopyError, Result};
+use super::leaks::{self, Originals};
+use super::mask::{self, Encoding, MaskAll, MaskError, Masked, Masker, Part, Replaced, Report};
+use super::options::{Options, TopicPattern};
+use super::progress::note;
+use super::schemas::{framing, is_plausible};
+use crate::doctor::text::{option, printable};
+use crate::words::{counted, some_of};
+use ottla_client::Error;
+use ottla_client::consumer::ConsumerRecord;
+use ottla_kafka_tools::console::schemas::Schema;
+use ottla_record::schema_id::{Framing, Side};
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+const SECRET_BYTES_MAX: u64 = 64 << 10;
+/// If more topics need `--repartition`, they share one warning, and their own are only in [`DETAILS_FILE`].
+const MISPLACED_PRINTED_MAX: usize = 2;
+const DETAILS_FILE: &str = "masking.txt";
+
+/// One `--mask` or `--mask-in`.
+struct Mask {
+    topics: Option<TopicPattern>,
+    field: String,
+}
+
+impl Mask {
+    fn applies_to(&self, topic: &str) -> Result<bool> {
+        let Some(topics) = &self.topics else { return Ok(true) };
+        Ok(topics.pattern.matches(topic).map_err(|why| Error::kafka(why.to_string()))?)
+    }
+
+    fn option(&self) -> String {
+        match &self.topics {
+            Some(topics) => format!("--mask-in {} {}", topics.text, self.field),
+            None => format!("--mask {}", self.field),
+        }
+    }
+}
+
+/// What the command prints about its masks.
+#[derive(Default)]
+pub struct Summary {
+    /// What was masked, and what is still readable.
+    pub lines: Vec<String>,
+    /// What may need action. It comes last.
+    pub warnings: Vec<String>,
+}
+
+pub struct Masking {
+    masks: Vec<Mask>,
+    all: Option<MaskAll>,
+    secret: Vec<u8>,
+    has_registry: bool,
+    topics: BTreeMap<String, Masker>,
+    /// The values that `masks` have selected. Those that only `all` masks are not searched for.
+    originals: Originals,
+    /// The topics whose masked keys belong in other partitions, each with its warning.
+    pub misplaced: Vec<(String, String)>,
+}
+
+impl Masking {
+    pub fn of(options: &Options) -> Result<Option<Masking>> {
+        let global = options.masks.iter().cloned().map(|field| Mask { topics: None, field });
+        let scoped = options.topic_masks.iter().cloned().map(|(topics, field)| Mask { topics: Some(topics), field });
+        let masks = Vec::from_iter(global.chain(scoped));
+        if masks.is_empty() && !options.mask_all {
+            return Ok(None);
+        }
+        let secret = match &options.mask_key_file {
+            Some(path) => read_secret(path).map_err(|cause| CopyError::MaskKey { path: path.clone(), cause })?,
+            None => ottla_security::random::<32>().to_vec(),
+        };
+        // Mistakes in the options are reported before connecting.
+        Masker::new(&Vec::from_iter(masks.iter().map(|it| &it.field)), &secret).map_err(CopyError::Mask)?;
+        let has_registry = options.schema_registry.is_some();
+        let all = options.mask_all.then(|| MaskAll::new(&options.keep)).transpose().map_err(CopyError::Mask)?;
+        let (topics, originals, misplaced) = Default::default();
+        Ok(Some(Masking { masks, all, secret, has_registry, topics, originals, misplaced }))
+    }
+
+    /// Gives each topic its masks. Fails if a mask applies to none.
+    pub fn plan<'a>(&mut self, topics: impl Iterator<Item = &'a str>) -> Result<()> {
+        for topic in topics {
+            let mut fields = Vec::new();
+            for mask in &self.masks {
+                fields.extend(mask.applies_to(topic)?.then_some(&mask.field));
+            }
+            self.topics.insert(topic.to_owned(), Masker::new(&fields, &self.secret).map_err(CopyError::Mask)?);
+        }
+        match self.masks.iter().find(|mask| self.counts(mask).next().is_none()) {
+            Some(mask) => Err(CopyError::Mask(MaskError::NoTopic(mask.option()))),
+            None => Ok(()),
+        }
+    }
+
+    /// Masks a record of a planned topic, given the schemas of its key and its value. Returns `None` if no mask applies
+    /// to the topic.
+    pub fn record(
+        &mut self,
+        record: &ConsumerRecord<'_>,
+        [of_key, of_value]: [Option<(&Schema, Framing<'_>)>; 2],
+        headers: &[(&[u8], Option<&[u8]>)],
+    ) -> Result<Option<Masked>> {
+        let ConsumerRecord { partition, offset, fields, .. } = *record;
+        let masker = self.topics.get_mut(&partition.topic).expect("only planned topics are written");
+        masker.tally.records += 1;
+        if masker.tally.matches.is_empty() && self.all.is_none() {
+            return Ok(None);
+        }
+        let failed = |cause: MaskError| {
+            let advice = cause.advice(&partition.topic, self.has_registry);
+            CopyError::MaskRecord { partition: partition.clone(), offset, cause: Box::new(cause), advice }
+        };
+        if let Some(unknown) = framing(Side::Key, &fields).filter(|it| of_key.is_none() && is_plausible(it)) {
+            if fields.key.is_some_and(|key| mask::may_be_long(key, unknown.prefix_bytes)) {
+                masker.tally.numeric_keys += 1;
+            } else if masker.searches_keys() && self.all.is_none() {
+                // The masker would pass such a key on as plain bytes, with its fields in the clear.
+                return Err(failed(MaskError::UnknownKeySchema));
+            }
+        }
+        let key = fields.key.map(|bytes| Part { bytes, encoding: of_key.map(encoding) });
+        let value = fields.value.map(|bytes| Part { bytes, encoding: of_value.map(encoding) });
+        let masked = match &mut self.all {
+            Some(all) => all.record(&partition.topic, masker, [key, value], headers).map_err(failed)?,
+            None => masker.record(key, value, headers).map_err(failed)?,
+        };
+        for Replaced { mask, field, original, replacement } in &masked.replaced {
+            self.originals.add(leaks::Masked { mask, field, original, replacement });
+        }
+        Ok(Some(masked))
+    }
+
+    pub fn originals(&self) -> &Originals {
+        &self.originals
+    }
+
+    /// Writes the details to the copy. Fails if a mask's field or header has occurred in no record, which suggests a typo.
+    pub fn finish(&self, dir: &mut Directory) -> Result<Summary> {
+        let report = Report(self.topics.iter().map(|(topic, masker)| (topic.as_str(), &masker.tally)).collect());
+        let is_unmatched = |it: &&Mask| it.field != mask::KEY && self.counts(it).all(|count| count == 0);
+        let unmatched = Vec::from_iter(self.masks.iter().filter(is_unmatched));
+        if !unmatched.is_empty() {
+            report.warnings().iter().for_each(|warning| note(warning));
+            let has_wildcards = unmatched.iter().any(|it| it.field.contains([',', '$', '*', '[']));
+            let options = unmatched.into_iter().map(Mask::option).collect();
+            return Err(CopyError::Mask(MaskError::Unmatched { options, has_wildcards }));
+        }
+        let (lines, mut details, mut warnings) = match &self.all {
+            Some(all) => {
+                (summary_of_all(&report), report.kept_by_topic(), all.unmatched().map(unmatched_keep).collect())
+            }
+            None => (summary_of_masks(&report), report.topics(), [report.misses(), self.long_keys(&report)].concat()),
+        };
+        warnings.extend(report.warnings());
+        let (topics, misplaced): (Vec<_>, Vec<_>) = self.misplaced.iter().cloned().unzip();
+        if topics.len() > MISPLACED_PRINTED_MAX {
+            warnings.push(format!(
+                "In topics {}, masked keys belong in different partitions, so a join with newly produced or \
+                 repartitioned records will miss them. Add --repartition to move them, which changes offsets. See \
+                 {DETAILS_FILE} in the copy.",
+                some_of(&topics)
+            ));
+            details.extend(misplaced);
+        } else {
+            warnings.extend(misplaced);
+        }
+        dir.write(DETAILS_FILE, &String::from_iter(details.iter().map(|line| printable(line) + "\n")))?;
+        Ok(Summary { lines, warnings })
+    }
+
+    fn long_keys(&self, report: &Report<'_>) -> Vec<String> {
+        let is_settled = |tally: &mask::Tally| self.has_registry && tally.matches.contains_key(mask::KEY);
+        let advice = if self.has_registry { "mask them with @key" } else { "use --schema-registry" };
+        Vec::from_iter(report.named(|tally| tally.numeric_keys > 0 && !is_settled(tally)).map(|topics| {
+            format!(
+                "In {topics}, 8-byte keys that begin like a schema id were taken for numbers, and not searched for \
+                 fields. If they do have a schema, {advice}."
+            )
+        }))
+    }
+
+    /// Returns the number of matching records in each topic of `mask`.
+    fn counts(&self, mask: &Mask) -> impl Iterator<Item = u64> {
+        let topics = self.topics.iter().filter(|(topic, _)| matches!(mask.applies_to(topic), Ok(true)));
+        topics.filter_map(|(_, masker)| masker.tally.matches.get(&mask.field).copied())
+    }
+}
+
+fn unmatched_keep(keep: &str) -> String {
+    let advice = if keep.contains(',') { "Repeat the option for each field" } else { "Names are case-sensitive" };
+    format!("{} matched nothing. {advice}.", option("--keep", keep))
+}
+
+/// Says what `--mask-all` has done with the records of a topic whose schemas are not known.
+pub fn unknown_schemas(topic: &str, records: usize, has_registry: bool) -> String {
+    let advice = if has_registry {
+        "Check --schema-registry, because the registry does not return those ids"
+    } else {
+        "Add --schema-registry URL to mask them field by field"
+    };
+    format!(
+        "Topic {topic} seems to have schema ids in {}. Unless kept, those keys or values were masked as a whole, so \
+         deserializers cannot read them. {advice}.",
+        counted(records, "record")
+    )
+}
+
+fn summary_of_masks(report: &Report<'_>) -> Vec<String> {
+    let mut lines = vec![format!("Masked (for each topic, see {DETAILS_FILE} in the copy):")];
+    lines.extend(report.totals().iter().map(|line| format!("  {line}")));
+    lines.extend(report.untouched().map(|topics| format!("  nothing in {topics}")));
+    lines.push(
+        "Every other field was copied unchanged. To hide all fields except those that you name, use --mask-all."
+            .to_owned(),
+    );
+    lines
+}
+
+fn summary_of_all(report: &Report<'_>) -> Vec<String> {
+    let mut lines = vec!["Masked all keys, values and headers, except as listed here.".to_owned()];
+    lines.extend(report.totals().iter().map(|line| format!("  Masked even where kept: {line}")));
+    let formless = report.named(|tally| tally.formless > 0);
+    lines.extend(formless.map(|topics| format!("  Masked as a whole: the values without known fields in {topics}")));
+    lines.push(match report.kept() {
+        Some(kept) => format!("  Kept: {kept} (for each topic, see {DETAILS_FILE} in the copy)"),
+        None => "  Kept: no field".to_owned(),
+    });
+    lines.extend(
+        report.with_kept_values().map(|topics| format!("  Kept as a whole: the values without fields in {topics}")),
+    );
+    lines.push(
+        "  Also readable: schemas, the records' timestamps, and the names of topics, groups, headers and fields, \
+         including all names in JSON that look like identifiers"
+            .to_owned(),
+    );
+    lines
+}
+
+fn encoding<'a>((schema, framing): (&'a Schema, Framing<'a>)) -> Encoding<'a> {
+    let schema = match schema {
+        Schema::Avro(schema) => mask::Schema::Avro(schema),
+        Schema::Protobuf(schema) => mask::Schema::Protobuf(schema),
+        Schema::Json(schema) => mask::Schema::Json(schema),
+    };
+    Encoding { schema, prefix_bytes: framing.prefix_bytes, header_indexes: framing.indexes }
+}
+
+fn read_secret(path: &Path) -> io::Result<Vec<u8>> {
+    let mut secret = Vec::new();
+    if File::open(path)?.take(SECRET_BYTES_MAX + 1).read_to_end(&mut secret)? as u64 > SECRET_BYTES_MAX {
+        return Err(io::Error::other(format!("it has more than {SECRET_BYTES_MAX} bytes")));
+    }
+    // An editor may add or convert the final line break, which must not change the pseudonyms.
+    Ok(secret.trim_ascii_end().to_vec())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unmatched_list_gets_a_hint_to_repeat_the_option() {
+        assert!(unmatched_keep("a,b").ends_with(" matched nothing. Repeat the option for each field."));
+        assert_eq!(unmatched_keep("a"), "--keep a matched nothing. Names are case-sensitive.");
+    }
+
+    #[test]
+    fn records_of_unknown_schemas_are_said_to_be_masked() {
+        let [without, with] = [false, true].map(|has_registry| unknown_schemas("t", 2, has_registry));
+        assert!(without.contains("masked as a whole") && without.contains("Add --schema-registry"), "{without}");
+        assert!(with.contains("masked as a whole") && with.ends_with("does not return those ids."), "{with}");
+    }
+}

@@ -1,0 +1,224 @@
+//! `ottla copy`: writes a slice of a running cluster as a seed. It uses Kafka's public APIs, so it works on Kafka too.
+//!
+//! `plan`, `offsets`, `groups`, `estimate` and `last` decide what is copied. `reader` fetches from all brokers at once,
+//! with a `cursor` for each partition. `transfer` hands the records to `schemas` and `catalog`, which collect their
+//! schemas, and to `writer`, which passes them through `mask` and `line` into the `directory`. `seed` describes the
+//! result. One task owns all state, and a second thread receives the responses.
+//!
+//! Invariants
+//! - The source is only read: no group is joined, no offset is committed, and no topic is created.
+//! - The memory for responses does not grow with the number of brokers.
+//! - `seed.yaml` exists only if the copy is complete.
+
+mod catalog;
+mod cursor;
+mod directory;
+mod error;
+mod estimate;
+mod fetch;
+mod files;
+mod groups;
+mod last;
+mod leaks;
+pub mod limits;
+mod line;
+mod lookups;
+mod mask;
+mod masking;
+mod offsets;
+mod options;
+mod placement;
+mod plan;
+mod progress;
+mod reader;
+mod repartition;
+mod schemas;
+mod seed;
+mod settings;
+mod spool;
+mod times;
+mod transfer;
+mod writer;
+
+pub use options::{Options, Since, Slice, TopicPattern};
+
+use crate::doctor::text::{option, printable};
+use crate::own_command;
+use crate::words::{bytes, counted};
+use catalog::Catalog;
+use directory::Directory;
+use error::{CopyError, Result};
+use masking::{Masking, Summary};
+use ottla_client::{Client, Error};
+use ottla_kafka_tools::console::schemas::registry::Registry;
+use ottla_kafka_tools::{errln, outln};
+use ottla_net::time::Instant;
+use ottla_os::signal::Signal;
+use plan::Topic;
+use progress::{Progress, note};
+use reader::Source;
+use schemas::Schemas;
+use std::process::ExitCode;
+use writer::{Output, Written};
+
+const NAME: &str = "copy";
+
+/// Runs the command to its end. Precondition: the caller is not inside a tokio runtime.
+pub fn run(options: &Options) -> ExitCode {
+    if matches!((options.slice, options.until), (Slice::Since(since), Some(until)) if until.0 <= since.0) {
+        errln!("ottla {NAME}: --until must be later than --since. An age counts back from now: --since 3h --until 2h.");
+        return ExitCode::from(2);
+    }
+    own_command::run_on(tokio::runtime::Builder::new_multi_thread().worker_threads(1), NAME, main(options))
+}
+
+async fn main(options: &Options) -> ottla_client::Result<u8> {
+    let (mut interrupt, mut terminate) = (Signal::INT.listen()?, Signal::TERM.listen()?);
+    // A listener would undo `nohup`, which ignores the signal.
+    let hang_up = if Signal::HUP.is_ignored() { None } else { Some(Signal::HUP.listen()?) };
+    let hung_up = async move {
+        match hang_up {
+            Some(mut listener) => listener.arrived().await,
+            None => std::future::pending().await,
+        }
+    };
+    let progress = Progress::default();
+    // Cancelling the copy drops its directory, which removes the files.
+    let (code, why) = tokio::select! {
+        outcome = Box::pin(copy(options, &progress)) => match outcome {
+            Ok(()) => return Ok(0),
+            Err(error) => (1, error.to_string()),
+        },
+        () = hung_up => (129, "Interrupted".to_owned()),
+        () = interrupt.arrived() => (130, "Interrupted".to_owned()),
+        () = terminate.arrived() => (143, "Interrupted".to_owned()),
+        never = progress.show() => match never {},
+    };
+    note(&format!("ottla {NAME}: {}. No seed was written.", why.trim_end_matches('.')));
+    Ok(code)
+}
+
+async fn copy(options: &Options, progress: &Progress) -> Result<()> {
+    let started = Instant::now();
+    let mut output = Output::new(Masking::of(options)?, Directory::create(&options.to)?, options.repartition);
+    let (client, mut schemas) = connect(options).await?;
+    let source = Source { client: &client, rate: options.rate, progress };
+    let mut topics = plan::topics(&client, &options.topics).await?;
+    output.masking.as_mut().map_or(Ok(()), |it| it.plan(topics.iter().map(|topic| topic.name.as_str())))?;
+    plan::select_partitions(&mut topics, &options.partitions)?;
+    if let Some(schemas) = &mut schemas {
+        schemas.add_topics(&topics).await?;
+    }
+    // Groups are read first, so that an active group is not already past the end offsets.
+    let mut groups = groups::read(&client, &options.groups, &topics).await?;
+    if options.mask_all {
+        groups::drop_metadata(&mut groups);
+    }
+    if options.until.is_some() && !groups.is_empty() {
+        note("Groups get their current offsets, not those at --until. To replay the records, reset them in the copy.");
+    }
+    offsets::fix(source, &mut topics, options.slice, options.until).await?;
+    estimate::check(source, &mut topics).await?;
+    if let Slice::Last(count) = options.slice {
+        last::find_starts(source, &mut topics, count).await?;
+    }
+
+    let writers = transfer::run(source, &mut topics, schemas.as_mut(), &mut output).await?;
+    groups::clamp(&mut groups, &topics);
+    let (mut topic_entries, mut files, mut unknown_schemas) = (String::new(), Vec::new(), Vec::new());
+    for (topic, writer) in topics.iter_mut().zip(writers) {
+        let mut written = writer.finish(&mut output, topic, &mut groups).await?;
+        if options.mask_all && written.without_schema > 0 {
+            // This replaces the note of `describe_topic`, and follows the summary.
+            let records = std::mem::take(&mut written.without_schema);
+            unknown_schemas.push(masking::unknown_schemas(&topic.name, records, schemas.is_some()));
+        }
+        topic_entries += &describe_topic(topic, &written, schemas.as_ref());
+        files.push((topic.name.clone(), written.files));
+    }
+    let mut summary = output.masking.as_ref().map_or(Ok(Summary::default()), |it| it.finish(&mut output.dir))?;
+    summary.warnings.splice(..0, unknown_schemas);
+    if let Some(schemas) = &mut schemas {
+        schemas.finish().await?;
+    }
+    let versions = schemas.as_ref().map_or(Ok(Vec::new()), |it| catalog::in_load_order(&it.catalog.versions))?;
+    if let Some(masking) = &output.masking {
+        let copied = leaks::Contents { root: output.dir.root(), topics: &files, groups: &groups, versions: &versions };
+        let (findings, problem) = leaks::check(masking.originals(), copied, &options.allow_readable).await?;
+        summary.warnings.extend(findings);
+        match problem {
+            Some(problem) if options.fail_if_readable => {
+                summary.warnings.iter().for_each(|warning| note(warning));
+                return Err(CopyError::Readable(problem));
+            }
+            Some(problem) => summary.warnings.push(format!("Warning: {problem}. Check the copy before you share it.")),
+            None => {}
+        }
+    }
+    let schema_entries = seed::schemas(&versions, &mut output.dir)?;
+    let path = output.dir.finish(&seed::text(&schema_entries, &topic_entries, &groups))?;
+
+    progress::clear_line();
+    for line in &summary.lines {
+        outln!("{}", printable(line));
+    }
+    outln!(
+        "Copied {} of {}, {} and {} in {:.1} s ({} read).",
+        counted(output.records, "record"),
+        counted(topics.len(), "topic"),
+        counted(versions.len(), "schema version"),
+        counted(groups.len(), "group"),
+        started.elapsed().as_secs_f64(),
+        bytes(progress.fetched_bytes.get())
+    );
+    // The default data directory would keep these topics, and a later copy would not replace them.
+    outln!(
+        "Start a broker with this copy:\n  ottla --ephemeral {}",
+        printable(&option("--seed", &path.to_string_lossy()))
+    );
+    summary.warnings.iter().for_each(|warning| note(warning));
+    Ok(())
+}
+
+async fn connect(options: &Options) -> Result<(Client, Option<Schemas>)> {
+    let (properties, mut config) =
+        own_command::settings(NAME, &options.bootstrap_server, options.command_config.as_deref())?;
+    config.warn = |_, text| {
+        progress::clear_line();
+        own_command::warn_once(NAME, text);
+    };
+    config.error = config.warn;
+    let client = own_command::connect_with(config).await?;
+    let Some(url) = &options.schema_registry else { return Ok((client, None)) };
+    let registry = Registry::at(url, ottla_client::settings::resolved(&properties)?);
+    let registry = registry.map_err(|why| Error::kafka(format!("Cannot use --schema-registry: {}", why.message)))?;
+    Ok((client, Some(Schemas::connect(Catalog::new(registry)).await?)))
+}
+
+/// Warns about what a topic's copy is missing, and returns its entry in `seed.yaml`.
+fn describe_topic(topic: &Topic, written: &Written, schemas: Option<&Schemas>) -> String {
+    let name = &topic.name;
+    if written.without_schema > 0 {
+        let advice = match schemas {
+            Some(_) => "The registry does not return those ids, so only the bytes are copied",
+            None => "Add --schema-registry URL to copy the schemas, which deserializers need",
+        };
+        note(&format!(
+            "Topic {name} seems to have schema ids in {}. {advice}.",
+            counted(written.without_schema, "record")
+        ));
+    }
+    if written.long_keys > 0 {
+        let advice =
+            if schemas.is_some() { "their schemas are missing from the registry" } else { "add --schema-registry URL" };
+        note(&format!(
+            "Topic {name} has 8-byte keys that begin like a schema id, as large numbers do. If they are not numbers, \
+             {advice}."
+        ));
+    }
+    let settings = topic.settings.for_copy(written.record_bytes_max);
+    if !settings.dropped.is_empty() {
+        note(&format!("Dropped settings of topic {name}: {}.", settings.dropped.join(", ")));
+    }
+    seed::topic(topic, &settings, &written.files, written.records)
+}

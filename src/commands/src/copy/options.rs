@@ -1,0 +1,116 @@
+//! What the user asks `ottla copy` to do.
+
+use chrono::Utc;
+use ottla_base::typed_time;
+use ottla_java::pattern::Pattern;
+use std::path::PathBuf;
+use std::str::FromStr;
+
+#[derive(Clone, Debug)]
+pub struct Options {
+    pub bootstrap_server: String,
+    pub command_config: Option<String>,
+    pub schema_registry: Option<String>,
+    pub topics: Vec<TopicPattern>,
+    pub slice: Slice,
+    pub groups: Vec<String>,
+    /// The limit for fetched bytes per second.
+    pub rate: Option<u64>,
+    pub masks: Vec<String>,
+    pub mask_key_file: Option<PathBuf>,
+    pub to: PathBuf,
+    pub until: Option<Since>,
+    /// The partitions to read in each topic. If this is empty, all are read.
+    pub partitions: Vec<i32>,
+    /// The masks that apply only to some topics.
+    pub topic_masks: Vec<(TopicPattern, String)>,
+    pub mask_all: bool,
+    /// The fields that `mask_all` leaves readable.
+    pub keep: Vec<String>,
+    pub repartition: bool,
+    pub fail_if_readable: bool,
+    pub allow_readable: Vec<String>,
+}
+
+/// Which records of a partition are copied, unless its topic is compacted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Slice {
+    All,
+    Last(i64),
+    Since(Since),
+}
+
+/// A Java regular expression for entire topic names.
+#[derive(Clone, Debug)]
+pub struct TopicPattern {
+    pub(super) text: String,
+    pub(super) pattern: Pattern,
+}
+
+impl FromStr for TopicPattern {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<TopicPattern, String> {
+        let pattern =
+            Pattern::new(text).map_err(|why| format!("expected a regular expression, such as 'orders.*': {why}"))?;
+        Ok(TopicPattern { text: text.to_owned(), pattern })
+    }
+}
+
+/// A time in milliseconds since 1970. It is never negative, because ListOffsets gives such times other meanings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Since(pub(super) i64);
+
+impl FromStr for Since {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Since, Self::Err> {
+        // As milliseconds, seconds since 1970 or an age without its unit would select every record.
+        if matches!(text.parse::<i64>(), Ok(1..100_000_000_000)) {
+            return Err(
+                "as milliseconds since 1970, this is before 1974. Multiply seconds by 1000, or give an age its \
+                        unit, as in 30m",
+            );
+        }
+        time_ms(text, Utc::now().timestamp_millis()).map(|ms| Since(ms.max(0))).ok_or(
+            "expected an age such as 90s, 30m, 2h or 7d, a time such as 2026-03-01T12:00:00Z, a date, or milliseconds \
+             since 1970",
+        )
+    }
+}
+
+fn time_ms(text: &str, now_ms: i64) -> Option<i64> {
+    let number = |digits: &str| digits.parse::<i64>().ok().filter(|number| *number >= 0);
+    for (unit, unit_ms) in [('s', 1000), ('m', 60_000), ('h', 3_600_000), ('d', 86_400_000)] {
+        if let Some(digits) = text.strip_suffix(unit) {
+            return now_ms.checked_sub(number(digits)?.checked_mul(unit_ms)?);
+        }
+    }
+    // A time without a zone is in UTC, as for kafka-consumer-groups.
+    number(text).or_else(|| Some(typed_time::utc_by_default(text)?.timestamp_millis()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn since_is_an_age_or_a_time() {
+        for text in ["2h", "120m", "86400000", "1970-01-02", "1970-01-02 00:00", "1970-01-02T01:00:00.000+01:00"] {
+            assert_eq!(time_ms(text, 26 * 3_600_000), Some(86_400_000), "{text}");
+        }
+        assert_eq!(time_ms("1970-01-02T01:00+01:00[Europe/Prague]", 0), Some(86_400_000));
+        for text in ["", "h", "-1", "-2h", "yesterday", "9223372036854775807d"] {
+            assert_eq!(time_ms(text, 0), None, "{text}");
+        }
+        assert_eq!("1969-12-31T23:59:59.999Z".parse(), Ok(Since(0)));
+    }
+
+    #[test]
+    fn since_rejects_numbers_that_are_not_meant_as_milliseconds() {
+        for text in ["30", "20260301", "1772366400"] {
+            assert!(text.parse::<Since>().is_err(), "{text}");
+        }
+        assert_eq!(["0", "1772366400000"].map(Since::from_str), [Ok(Since(0)), Ok(Since(1_772_366_400_000))]);
+    }
+}

@@ -1,0 +1,200 @@
+//! Selects the topics and partitions, and finds their settings and leaders.
+
+use super::cursor::Observed;
+use super::error::{CopyError, Result};
+use super::limits::PARTITIONS_MAX;
+use super::options::TopicPattern;
+use super::progress::note;
+use super::settings::SourceSettings;
+use crate::words::some_of;
+use ottla_base::errors::codes;
+use ottla_base::ids::{CLUSTER_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, Uuid, is_internal_topic};
+use ottla_client::admin::configs::{Kind, Resource};
+use ottla_client::admin::topics::TopicListing;
+use ottla_client::{Backoff, Client, Error, Request, To, TopicPartition};
+use ottla_net::time::Instant;
+use ottla_protocol::messages::MetadataRequest;
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::time::Duration;
+
+/// How long a topic must be missing to count as deleted. A broker that has just started may not know it yet.
+const MISSING_MIN: Duration = Duration::from_secs(3);
+
+pub struct Topic {
+    pub name: String,
+    pub settings: SourceSettings,
+    pub partitions: Vec<Partition>,
+}
+
+pub struct Partition {
+    pub name: TopicPartition,
+    pub leader: Option<i32>,
+    topic_id: Uuid,
+    /// Whether `--partition` includes it. Otherwise its log and slice are `0..0`.
+    pub is_selected: bool,
+    /// Whether the slice grows if compaction removes some of its records.
+    pub needs_every_key: bool,
+    pub observed: Observed,
+    /// From the log start offset to the high watermark.
+    pub log: Range<i64>,
+    /// The offsets to copy.
+    pub slice: Range<i64>,
+}
+
+impl Partition {
+    pub fn new(name: TopicPartition, topic_id: Uuid, leader: Option<i32>) -> Partition {
+        Partition {
+            name,
+            leader,
+            topic_id,
+            is_selected: true,
+            needs_every_key: false,
+            observed: Observed::default(),
+            log: 0..0,
+            slice: 0..0,
+        }
+    }
+}
+
+/// Returns the matching topics, sorted by name, without their offsets.
+pub async fn topics(client: &Client, patterns: &[TopicPattern]) -> Result<Vec<Topic>> {
+    // Before version 4, a Metadata request may create the topics that it names.
+    let supported = client.call("listTopics", To::Any).versions(4..=i16::MAX).version_of(MetadataRequest::KEY).await;
+    supported.map_err(|cause| Error::kafka("Cannot connect to the cluster").caused_by(cause))?;
+    let names = select(&client.list_topics().await?, patterns)?;
+    let resources = Vec::from_iter(names.iter().map(|name| Resource { kind: Kind::Topic, name: name.clone() }));
+    let mut descriptions = client.describe_topics(&names).await?;
+    let (mut topics, mut denied) = (Vec::new(), Vec::new());
+    for (resource, entries) in resources.iter().zip(client.describe_configs(&resources).await) {
+        let name = resource.name.clone();
+        let described = descriptions.remove(&name).ok_or_else(|| CopyError::TopicGone { topic: name.clone() })?;
+        let described = described.map_err(|cause| CopyError::of_request(cause, "DESCRIBE", format!("topic {name}")))?;
+        if described.partitions.len() > PARTITIONS_MAX {
+            return Err(CopyError::TooManyPartitions { topic: name, count: described.partitions.len() });
+        }
+        let partitions = described.partitions.iter();
+        let partitions = partitions
+            .map(|it| Partition::new(TopicPartition::new(&name, it.partition), described.id, it.leader))
+            .collect();
+        let settings = match entries {
+            Ok(entries) => SourceSettings::of(resource, entries),
+            Err(cause) if cause.code == codes::TOPIC_AUTHORIZATION_FAILED => {
+                denied.push(name.clone());
+                SourceSettings::assumed()
+            }
+            Err(cause) => {
+                return Err(Error::kafka(format!("Cannot read the settings of topic {name}")).caused_by(cause).into());
+            }
+        };
+        topics.push(Topic { name, settings, partitions });
+    }
+    if !denied.is_empty() {
+        note(&format!(
+            "Cannot read the settings of topic {} without the permission DESCRIBE_CONFIGS. The copy assumes \
+             cleanup.policy=delete, the message.timestamp.type of the records, and defaults for the rest. You can \
+             change them in seed.yaml.",
+            some_of(&denied)
+        ));
+    }
+    Ok(topics)
+}
+
+/// Applies `--partition`.
+pub fn select_partitions(topics: &mut [Topic], numbers: &[i32]) -> Result<()> {
+    let numbers = BTreeSet::from_iter(numbers.iter().copied());
+    let Some(&highest) = numbers.last() else { return Ok(()) };
+    let smaller = Vec::from_iter(topics.iter().filter(|it| it.partitions.len() <= highest as usize).map(|it| &it.name));
+    if smaller.len() == topics.len() {
+        return Err(CopyError::NoPartition { number: highest });
+    }
+    if !smaller.is_empty() {
+        note(&format!("Partition {highest} does not exist in topic {}.", some_of(&smaller)));
+    }
+    note(
+        "The partitions outside --partition are empty in the copy, even in compacted topics, and have no group offsets.",
+    );
+    for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+        partition.is_selected = numbers.contains(&partition.name.partition);
+    }
+    Ok(())
+}
+
+/// Updates the leaders, and fails if a topic was deleted or has a new id. Brokers before Kafka 2.8 have no ids.
+pub async fn refresh(client: &Client, partitions: impl Iterator<Item = &mut Partition>) -> Result<()> {
+    let partitions = Vec::from_iter(partitions);
+    let names = BTreeSet::from_iter(partitions.iter().map(|it| &it.name.topic));
+    let names = Vec::from_iter(names.into_iter().cloned());
+    let (mut backoff, mut deadline) = (Backoff::new(client.config()), None);
+    let described = loop {
+        let described = client.describe_topics(&names).await;
+        let described = described.map_err(|cause| Error::kafka("Cannot read the topics' metadata").caused_by(cause))?;
+        let deadline = *deadline.get_or_insert(Instant::now() + MISSING_MIN);
+        if described.values().all(|it| it.is_ok()) || !backoff.wait(deadline).await {
+            break described;
+        }
+        client.doubt(To::Any);
+    };
+    for Partition { name: TopicPartition { topic, partition }, topic_id, leader, .. } in partitions {
+        *leader = match described.get(topic) {
+            Some(Ok(it)) if it.id == *topic_id => it.partitions.get(*partition as usize).and_then(|it| it.leader),
+            Some(Err(cause)) if cause.code != codes::UNKNOWN_TOPIC_OR_PARTITION => {
+                return Err(CopyError::of_request(cause.clone(), "DESCRIBE", format!("topic {topic}")));
+            }
+            _ => return Err(CopyError::TopicGone { topic: topic.clone() }),
+        };
+    }
+    Ok(())
+}
+
+fn select(all: &[TopicListing], patterns: &[TopicPattern]) -> Result<Vec<String>> {
+    let (mut selected, mut skipped) = (BTreeSet::new(), BTreeSet::new());
+    for TopicPattern { text, pattern } in patterns {
+        let mut outcome = Err(CopyError::NoMatch { pattern: text.clone() });
+        for topic in all {
+            if !pattern.matches(&topic.name).map_err(|why| Error::kafka(why.to_string()))? {
+                continue;
+            }
+            // Vendors do not flag their internal topics, but a user's topic may have such a name too.
+            let looks_internal = ["__", "_confluent"].iter().any(|prefix| topic.name.starts_with(prefix));
+            if is_internal(topic) || (looks_internal && topic.name != *text) {
+                skipped.insert(&topic.name);
+                outcome = outcome.map_err(|_| CopyError::OnlyInternal { pattern: text.clone() });
+            } else {
+                selected.insert(&topic.name);
+                outcome = Ok(());
+            }
+        }
+        outcome?;
+    }
+    let skipped = Vec::from_iter(skipped.difference(&selected));
+    if !skipped.is_empty() {
+        note(&format!("Internal topics are not copied: {}.", some_of(&skipped)));
+    }
+    Ok(selected.into_iter().cloned().collect())
+}
+
+fn is_internal(TopicListing { name, internal, .. }: &TopicListing) -> bool {
+    *internal
+        || is_internal_topic(name)
+        || [CLUSTER_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, "_schemas"].contains(&name.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn selected(patterns: &[&str]) -> Result<Vec<String>> {
+        let all = ["orders", "orders-dlq", "__consumer_offsets", "_schemas", "__mine"];
+        let all = all.map(|name| TopicListing { name: name.to_owned(), id: Uuid::default(), internal: false });
+        select(&all, &Vec::from_iter(patterns.iter().map(|it| it.parse().unwrap())))
+    }
+
+    #[test]
+    fn patterns_match_entire_names_and_skip_internal_topics() {
+        assert_eq!(selected(&[".*", "orders"]).unwrap(), ["orders", "orders-dlq"]);
+        assert_eq!(selected(&["orders", "__mine"]).unwrap(), ["__mine", "orders"]);
+        assert!(matches!(selected(&["orders", "order"]), Err(CopyError::NoMatch { .. })));
+        assert!(matches!(selected(&["__consumer_offsets"]), Err(CopyError::OnlyInternal { .. })));
+    }
+}

@@ -1,0 +1,174 @@
+//! Masks the records of one topic, formats them as lines, and passes them to its `files`.
+//!
+//! Topics and partitions may be interleaved in any way, but each partition must arrive in offset order.
+//!
+//! Invariant: a record is masked before any of it is written, also to a temporary file.
+
+use super::directory::Directory;
+use super::error::{CopyError, Result};
+use super::files::Files;
+use super::groups::Groups;
+use super::limits::{FILE_BYTES_MAX, SEED_BYTES_MAX};
+use super::line::{self, Line, POSITION_BYTES_MAX};
+use super::mask::may_be_long;
+use super::masking::Masking;
+use super::placement::Placement;
+use super::plan::Topic;
+use super::progress::note;
+use super::repartition::{Moves, Sources};
+use super::schemas::{Resolved, framing, is_plausible};
+use super::spool::Spool;
+use crate::words::counted;
+use ottla_client::Error;
+use ottla_client::consumer::ConsumerRecord;
+use ottla_kafka_tools::console::schemas::Schema;
+use ottla_record::schema_id::{Framing, Side};
+use ottla_schema::Language;
+
+/// The state that all topics share.
+pub struct Output {
+    pub masking: Option<Masking>,
+    pub dir: Directory,
+    pub records: usize,
+    /// The size of all records, as the loader counts it.
+    pub seed_bytes: u64,
+    repartition: bool,
+    spool: Spool,
+    line: Vec<u8>,
+}
+
+impl Output {
+    pub fn new(masking: Option<Masking>, dir: Directory, repartition: bool) -> Output {
+        Output { masking, dir, records: 0, seed_bytes: 0, repartition, spool: Spool::default(), line: Vec::new() }
+    }
+}
+
+pub struct TopicWriter {
+    files: Files,
+    pub placement: Placement,
+    /// With `--repartition`, the records of a masked topic wait here until the end.
+    sources: Sources,
+    written: Written,
+}
+
+#[derive(Default)]
+pub struct Written {
+    pub files: Vec<String>,
+    pub records: usize,
+    pub record_bytes_max: usize,
+    /// The number of records that seem to have a schema which is not in the copy.
+    pub without_schema: usize,
+    /// The number of other unmasked records whose key seems so, but may be from `LongSerializer`.
+    pub long_keys: usize,
+    /// The number of records with a header name that is not UTF-8.
+    altered: usize,
+}
+
+impl TopicWriter {
+    pub fn new(output: &mut Output, topic: &Topic) -> TopicWriter {
+        TopicWriter {
+            files: Files::new(&mut output.dir, &topic.name),
+            placement: Placement::new(topic.partitions.len()),
+            sources: Sources::default(),
+            written: Written::default(),
+        }
+    }
+
+    pub fn write(
+        &mut self,
+        output: &mut Output,
+        record: &ConsumerRecord<'_>,
+        resolved: Option<&Resolved>,
+    ) -> Result<()> {
+        let (mut is_schema_missing, mut is_long) = (false, false);
+        let schemas = Side::BOTH.map(|side| {
+            let framing = framing(side, &record.fields)?;
+            let schema = resolved.and_then(|it| it.get(&(side, framing.id))?.as_ref());
+            if schema.is_none() && is_plausible(&framing) {
+                is_long =
+                    side == Side::Key && record.fields.key.is_some_and(|key| may_be_long(key, framing.prefix_bytes));
+                is_schema_missing |= !is_long;
+            }
+            Some((schema?, framing))
+        });
+        let mut payloads = [record.fields.key, record.fields.value];
+        let mut headers = Vec::from_iter(record.fields.headers());
+        let masked = output.masking.as_mut().map_or(Ok(None), |it| it.record(record, schemas, &headers))?;
+        if let Some(masked) = &masked {
+            payloads = [masked.key.as_deref(), masked.value.as_deref()];
+            headers = headers.iter().zip(&masked.headers).map(|((name, _), value)| (*name, value.as_deref())).collect();
+        }
+        self.written.without_schema += usize::from(is_schema_missing);
+        self.written.long_keys += usize::from(is_long && masked.is_none());
+        self.written.altered += usize::from(headers.iter().any(|(key, _)| str::from_utf8(key).is_err()));
+        let line = Line {
+            timestamp: record.timestamp,
+            timestamp_type: record.timestamp_type,
+            payloads,
+            decoded: std::array::from_fn(|side| decode(schemas[side]?, payloads[side]?)),
+            headers: &headers,
+        };
+        let bytes = line.seed_bytes();
+        self.written.record_bytes_max = self.written.record_bytes_max.max(bytes);
+        self.written.records += 1;
+        output.records += 1;
+        output.seed_bytes += bytes as u64;
+        if output.seed_bytes > SEED_BYTES_MAX {
+            return Err(CopyError::SeedFull { topic: record.partition.topic.clone() });
+        }
+        let Output { spool, dir, repartition, line: text, .. } = output;
+        let partition = record.partition.partition;
+        text.clear();
+        line::write_position(partition, record.offset, text).map_err(Error::from)?;
+        let position_bytes = text.len();
+        line.write(text).map_err(Error::from)?;
+        let content = &text[position_bytes..];
+        if POSITION_BYTES_MAX + content.len() > FILE_BYTES_MAX {
+            return Err(CopyError::RecordTooLarge { partition: record.partition.clone(), offset: record.offset });
+        }
+        let keys = masked.as_ref().map(|it| it.partition_keys(record.fields.key));
+        match keys.map(|[original, new]| self.placement.add(partition, original, new)) {
+            Some(targets) if *repartition => self.sources.append(spool, dir, record, targets, content),
+            _ => self.files.append(spool, dir, partition, text),
+        }
+    }
+
+    /// Completes the files. If `--repartition` moves records, this replaces the topic's slices and its groups' offsets.
+    pub async fn finish(mut self, output: &mut Output, topic: &mut Topic, groups: &mut Groups) -> Result<Written> {
+        let Output { spool, dir, repartition, masking, .. } = output;
+        let mut moves = None;
+        match self.placement.partitioner() {
+            Some(partitioner) if *repartition => {
+                note(&self.placement.report(&topic.name, partitioner));
+                moves = Some(Moves::new(partitioner, topic, groups));
+            }
+            Some(partitioner) if let Some(masking) = masking => {
+                masking.misplaced.push((topic.name.clone(), self.placement.warning(&topic.name, partitioner)));
+            }
+            _ => {}
+        }
+        self.sources.merge(spool, dir, &mut self.files, moves.as_mut()).await?;
+        if let Some(moves) = moves {
+            moves.finish(topic);
+        }
+        self.written.files = self.files.finish(spool, dir).await?;
+        if self.written.altered > 0 {
+            note(&format!(
+                "Topic {} has {} with a header name that is not UTF-8. The invalid bytes were replaced.",
+                topic.name,
+                counted(self.written.altered, "record")
+            ));
+        }
+        Ok(self.written)
+    }
+}
+
+/// Decodes a key or value for human readers. One that does not match its schema is still copied: it may be the bug.
+fn decode((schema, framing): (&Schema, Framing<'_>), bytes: &[u8]) -> Option<String> {
+    let body = bytes.get(framing.prefix_bytes..)?;
+    match schema {
+        Schema::Avro(schema) => schema.decode(body).ok(),
+        Schema::Protobuf(schema) => schema.decode(&[framing.indexes, body].concat()).ok(),
+        Schema::Json(schema) => schema.decode(body).ok(),
+    }
+}

@@ -1,0 +1,166 @@
+//! DescribeConfigs (key 32), versions 1–4.
+//!
+//! Behaviour
+//! - Every setting of a resource with value, source, type and synonyms, as Kafka's ConfigHelper.
+//! - A broker is described under its own id, or under "" for what was set for all brokers. Broker loggers are those of this
+//!   process' log.
+//! Versions
+//! - 1: synonyms. 3: types and documentation, which is Kafka's text.
+
+use super::{
+    INVALID_REQUEST_TEXT, RESPONSE_TOO_LARGE, RequestContext, ResponseBudget, owner_of_config, text, typed_api,
+    with_default_message,
+};
+use crate::node::configs;
+use crate::testing::intercept::{Access, View};
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_config::describe::DescribedConfig;
+use ottla_config::{Scope, documentation};
+use ottla_controller::topics::validate_topic_name;
+use ottla_metadata::acl::Operation;
+use ottla_metadata::image::ConfigResource;
+use ottla_protocol::messages::describe_configs_response::{
+    DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
+};
+use ottla_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
+
+typed_api!("DescribeConfigs", 1..=4, DescribeConfigsRequest, handle; DescribeConfigs Topic, DescribeConfigs Group, DescribeConfigs Cluster);
+
+async fn handle(context: RequestContext, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
+    let version = context.version();
+    let mut response = DescribeConfigsResponse::default();
+    // Kafka throws on a type that it does not know, and then answers every resource alike.
+    let malformed = request.resources.iter().any(|r| configs::resource_type_name(r.resource_type) == "UNKNOWN");
+    let mut budget = ResponseBudget::new(&context);
+    for resource in &request.resources {
+        let mut out = DescribeConfigsResult::default();
+        out.resource_type = resource.resource_type;
+        out.resource_name = text(resource.resource_name.to_string());
+        let described = if malformed {
+            Err(ApiError::new(KafkaError::InvalidRequest, INVALID_REQUEST_TEXT))
+        } else if !budget.is_left().await {
+            Err(ApiError::new(KafkaError::InvalidRequest, RESPONSE_TOO_LARGE))
+        } else {
+            describe(&context, resource.resource_type, &resource.resource_name)
+        };
+        match described {
+            Err(error) => {
+                out.error_code = error.error.code();
+                out.error_message = Some(text(error.message.unwrap_or_default()));
+            }
+            Ok(entries) => {
+                let wanted = |name: &str| {
+                    resource
+                        .configuration_keys
+                        .as_ref()
+                        .is_none_or(|keys| keys.is_empty() || keys.iter().any(|k| k.as_str() == name))
+                };
+                // Kafka says "" here, never null.
+                out.error_message = Some(text(""));
+                let configs = entries.into_iter().filter(|entry| wanted(&entry.name)).map(|entry| {
+                    let documentation = documented(resource.resource_type, &entry.name, &request);
+                    let text_bytes = documentation.as_ref().map_or(0, String::len);
+                    budget.use_up(weight(&entry, request.include_synonyms) + text_bytes);
+                    convert(entry, documentation, request.include_synonyms, version)
+                });
+                out.configs = configs.collect();
+            }
+        }
+        response.results.push(out);
+        // A broker has hundreds of entries, so yield to other tasks in between.
+        tokio::task::yield_now().await;
+    }
+    // Kafka lists the denied resources last.
+    let denials = [
+        KafkaError::TopicAuthorizationFailed,
+        KafkaError::GroupAuthorizationFailed,
+        KafkaError::ClusterAuthorizationFailed,
+    ];
+    response.results.sort_by_key(|result| denials.iter().any(|denial| denial.code() == result.error_code));
+    response
+}
+
+fn describe(context: &RequestContext, kind: i8, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
+    context.authorize(Operation::DescribeConfigs, owner_of_config(kind, name)).map_err(with_default_message)?;
+    let node = context.node();
+    let view = View::of(context).describing((kind == ConfigResource::TOPIC).then_some(Access::Settings(name)));
+    let image = view.image();
+    let invalid = |message: String| ApiError::new(KafkaError::InvalidRequest, message);
+    match kind {
+        ConfigResource::TOPIC => {
+            validate_topic_name(name)?;
+            if image.topic(name).is_none() {
+                return Err(ApiError::bare(KafkaError::UnknownTopicOrPartition));
+            }
+            configs::topic(&node.config, image, name)
+        }
+        ConfigResource::BROKER if name.is_empty() => Ok(configs::cluster(&node.config, image)),
+        ConfigResource::BROKER => match name.parse::<i32>() {
+            Ok(id) if id == node.id => Ok(configs::broker(&node.config, image)),
+            Ok(_) => {
+                Err(invalid(format!("Unexpected broker id, expected {} or empty string, but received {name}", node.id)))
+            }
+            Err(_) => Err(invalid(format!("Broker id must be an integer, but it is: {name}"))),
+        },
+        ConfigResource::CLIENT_METRICS if name.is_empty() => {
+            Err(invalid("Client metrics subscription name must not be empty".into()))
+        }
+        ConfigResource::CLIENT_METRICS => configs::client_metrics(image, name),
+        ConfigResource::GROUP if name.is_empty() => Err(invalid("Group name must not be empty".into())),
+        ConfigResource::GROUP => configs::group(&node.config, image, name),
+        ConfigResource::BROKER_LOGGER if name.is_empty() => Err(invalid("Broker id must not be empty".into())),
+        ConfigResource::BROKER_LOGGER => match name.parse::<i32>() {
+            Ok(id) if id == node.id => Ok(configs::broker_loggers()),
+            Ok(_) => Err(invalid(format!("Unexpected broker id, expected {} but received {name}", node.id))),
+            Err(_) => Err(invalid(format!("Broker id must be an integer, but it is: {name}"))),
+        },
+        _ => Err(invalid(INVALID_REQUEST_TEXT.into())),
+    }
+}
+
+fn documented(kind: i8, key: &str, request: &DescribeConfigsRequest) -> Option<String> {
+    let scope = match kind {
+        ConfigResource::TOPIC => Scope::Topic,
+        ConfigResource::BROKER => Scope::Broker,
+        ConfigResource::GROUP => Scope::Group,
+        ConfigResource::CLIENT_METRICS => Scope::ClientMetrics,
+        // Kafka leaves the field of a logger at its default, whether documentation is asked for or not.
+        _ => return Some(String::new()),
+    };
+    request.include_documentation.then(|| documentation::of(scope, key)).flatten()
+}
+
+/// Estimates the memory that one entry takes.
+fn weight(entry: &DescribedConfig, with_synonyms: bool) -> usize {
+    let texts = entry.name.len() + entry.value.as_ref().map_or(0, String::len);
+    let synonyms = if with_synonyms { entry.synonyms.len() } else { 0 };
+    (1 + synonyms) * (256 + texts)
+}
+
+fn convert(
+    entry: DescribedConfig,
+    documentation: Option<String>,
+    with_synonyms: bool,
+    version: i16,
+) -> DescribeConfigsResourceResult {
+    let mut out = DescribeConfigsResourceResult::default();
+    out.name = text(entry.name);
+    out.value = entry.value.map(text);
+    out.read_only = entry.read_only;
+    out.config_source = entry.source as i8;
+    out.is_sensitive = entry.sensitive;
+    if with_synonyms {
+        let synonyms = entry.synonyms.into_iter().map(|synonym| {
+            DescribeConfigsSynonym::default()
+                .with_name(text(synonym.name))
+                .with_value(synonym.value.map(text))
+                .with_source(synonym.source as i8)
+        });
+        out.synonyms = synonyms.collect();
+    }
+    if version >= 3 {
+        out.config_type = entry.type_code;
+        out.documentation = documentation.map(text);
+    }
+    out
+}

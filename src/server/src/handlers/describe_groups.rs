@@ -1,0 +1,65 @@
+//! DescribeGroups (key 15), versions 0–6.
+//!
+//! Versions
+//! - 3: authorized operations. 4: static members. 6: GROUP_ID_NOT_FOUND with a text for a missing group, which older
+//!   versions show as state Dead.
+
+use super::{OPERATIONS_NOT_ASKED, RESPONSE_TOO_LARGE, RequestContext, ResponseBudget, text, typed_api};
+use crate::testing::intercept;
+use ottla_base::errors::KafkaError;
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
+use ottla_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId};
+
+typed_api!("DescribeGroups", 0..=6, DescribeGroupsRequest, handle; Describe Group);
+
+async fn handle(context: RequestContext, request: DescribeGroupsRequest) -> DescribeGroupsResponse {
+    let version = context.version();
+    let mut response = DescribeGroupsResponse::default();
+    let mut budget = ResponseBudget::new(&context);
+    for id in &request.groups {
+        let mut group = DescribedGroup::default();
+        group.group_id = GroupId(text(id.to_string()));
+        group.authorized_operations = OPERATIONS_NOT_ASKED;
+        if !budget.is_left().await {
+            group.error_code = KafkaError::InvalidRequest.code();
+            group.error_message = Some(text(RESPONSE_TOO_LARGE)).filter(|_| version >= 6);
+            response.groups.push(group);
+            continue;
+        }
+        let described = async {
+            context.authorize(Operation::Describe, Resource::Group(id))?;
+            intercept::check_group_coordinator(&context)?;
+            context.node().groups.describe(id, version).await
+        };
+        match described.await {
+            Err(error) => group.error_code = error.code(),
+            Ok(described) => {
+                group.error_code = described.error.code();
+                group.error_message = described.error_message.filter(|_| version >= 6).map(text);
+                group.group_state = text(described.group_state);
+                group.protocol_type = text(described.protocol_type);
+                group.protocol_data = text(described.protocol_data);
+                group.members = described
+                    .members
+                    .into_iter()
+                    .inspect(|m| budget.use_up(512 + m.metadata.len() + m.assignment.len()))
+                    .map(|m| {
+                        DescribedGroupMember::default()
+                            .with_member_id(text(m.member_id))
+                            .with_group_instance_id(m.group_instance_id.filter(|_| version >= 4).map(text))
+                            .with_client_id(text(m.client_id))
+                            .with_client_host(text(m.client_host))
+                            .with_member_metadata(m.metadata)
+                            .with_member_assignment(m.assignment)
+                    })
+                    .collect();
+                if version >= 3 && request.include_authorized_operations && group.error_code == 0 {
+                    group.authorized_operations = context.authorized_operations(Resource::Group(id));
+                }
+            }
+        }
+        response.groups.push(group);
+    }
+    response
+}

@@ -1,0 +1,274 @@
+//! ListOffsets (key 2), versions 1–11.
+//!
+//! Behaviour
+//! - Special timestamps: −1 latest (by isolation), −2 earliest, −3 the record with the largest timestamp, −4 earliest
+//!   local, −5 latest tiered and −6 earliest pending upload (both −1 without tiering). One that the
+//!   version does not know is UNSUPPORTED_VERSION for its partition.
+//! - A partition that occurs twice in the request is INVALID_REQUEST, once. A topic that occurs twice has one entry in
+//!   the response, unless it is denied.
+//! - A new leader whose high watermark has not reached its epoch's start: OFFSET_NOT_AVAILABLE (LEADER_NOT_AVAILABLE
+//!   below version 5).
+//! - A search waits for its turn. It fails with MESSAGE_TOO_LARGE for a batch that the memory limit does not allow to read.
+//! Versions
+//! - 2: isolation level. 4: leader epochs. 7: −3. 8: −4. 9: −5. 10: timeout for searches in remote storage. 11: −6.
+
+use super::{RequestContext, merge_topics, typed_api};
+use crate::remote::Search;
+use crate::replica::Replica;
+use crate::testing::state::faults::FaultTarget;
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_config::strict::Leniency;
+use ottla_diagnostics::Cause;
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_net::time::Instant;
+use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest};
+use ottla_protocol::messages::list_offsets_response::{
+    ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
+};
+use ottla_record::batch::{BatchError, BatchHeader, MAX_DECOMPRESSED_BYTES, RecordStream};
+use ottla_record::compression::CompressionType;
+use ottla_replication::partition::ReadBound;
+use ottla_storage::log::{LogSnapshot, ReadError, TimestampAndOffset};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+typed_api!(#[frequent] "ListOffsets", 1..=11, ListOffsetsRequest, handle; Describe Topic);
+
+const LATEST: i64 = -1;
+const EARLIEST: i64 = -2;
+const MAX_TIMESTAMP: i64 = -3;
+const EARLIEST_LOCAL: i64 = -4;
+const LATEST_TIERED: i64 = -5;
+const EARLIEST_PENDING_UPLOAD: i64 = -6;
+
+const DEBUGGING_REPLICA: i32 = -2;
+/// The replica id that a consumer sends.
+const CONSUMER: i32 = -1;
+
+async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOffsetsResponse {
+    let mut times_asked: BTreeMap<(&str, i32), usize> = BTreeMap::new();
+    let mut rejected = BTreeSet::new();
+    for topic in &request.topics {
+        for partition in &topic.partitions {
+            *times_asked.entry((&topic.name, partition.partition_index)).or_default() += 1;
+        }
+    }
+    let mut response = ListOffsetsResponse::default();
+    let mut searches = Vec::new();
+    let is_isolation_known = (0..=1).contains(&request.isolation_level);
+    for topic in request.topics.iter().filter(|t| !t.partitions.is_empty()) {
+        let allowed = context.authorize(Operation::Describe, Resource::Topic(&topic.name));
+        let mut partitions = Vec::with_capacity(topic.partitions.len());
+        for p in &topic.partitions {
+            let partition = (&*topic.name, p.partition_index);
+            let found =
+                match allowed.and_then(|()| context.injected(FaultTarget::Partition(&topic.name, p.partition_index))) {
+                    Err(error) => Err(error),
+                    Ok(()) if !is_isolation_known => Err(KafkaError::UnknownServerError),
+                    Ok(()) if times_asked.get(&partition).copied().unwrap_or(0) <= 1 => {
+                        let mut search = None;
+                        let found = look_up(&context, &request, &topic.name, p, &mut search);
+                        searches.extend(search.map(|search| (response.topics.len(), partitions.len(), search)));
+                        found
+                    }
+                    Ok(()) if rejected.insert(partition) => Err(KafkaError::InvalidRequest),
+                    Ok(()) => continue,
+                };
+            partitions.push(partition_response(p.partition_index, found));
+        }
+        response.topics.push(ListOffsetsTopicResponse { name: topic.name.clone(), partitions });
+    }
+    if !searches.is_empty() {
+        // The future is boxed, so that it does not enlarge that of every ListOffsets.
+        Box::pin(complete(&context, searches, request.timeout_ms, &mut response)).await;
+    }
+    if is_isolation_known {
+        let denied = KafkaError::TopicAuthorizationFailed.code();
+        let is_denied = |topic: &ListOffsetsTopicResponse| topic.partitions.iter().any(|p| p.error_code == denied);
+        merge_topics(&mut response.topics, |it| (!is_denied(it)).then(|| it.name.clone()), |it| &mut it.partitions);
+    }
+    if context.version() < 4 {
+        for partition in response.topics.iter_mut().flat_map(|t| &mut t.partitions) {
+            partition.leader_epoch = -1;
+        }
+    }
+    response
+}
+
+/// A lookup that has to read records.
+enum Pending {
+    Local { replica: Arc<Replica>, log: Arc<LogSnapshot>, timestamp: i64 },
+    Remote(Search),
+}
+
+/// Puts the results of the searches into the response, each at its indexes of a topic and a partition.
+async fn complete(
+    context: &RequestContext,
+    searches: Vec<(usize, usize, (Pending, Shown))>,
+    timeout_ms: i32,
+    response: &mut ListOffsetsResponse,
+) {
+    let limit = u64::try_from(timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
+    let of_node = || context.node().remote.as_ref().map(|remote| remote.list_offsets_time_max());
+    let deadline = Instant::now() + limit.or_else(of_node).unwrap_or_default();
+    for (topic, partition, (search, shown)) in searches {
+        let found = match search {
+            Pending::Remote(search) => search.found_by(deadline).await,
+            Pending::Local { replica, log, timestamp } => {
+                search_locally(context, &replica, log, timestamp).await.map_err(|ApiError { error, message }| {
+                    message.into_iter().for_each(|why| context.explain(Cause::Stated(why)));
+                    error
+                })
+            }
+        };
+        let place = &mut response.topics[topic].partitions[partition];
+        *place = partition_response(place.partition_index, found.and_then(|found| shown.of(found)));
+    }
+}
+
+async fn search_locally(
+    context: &RequestContext,
+    replica: &Arc<Replica>,
+    log: Arc<LogSnapshot>,
+    timestamp: i64,
+) -> Result<Option<TimestampAndOffset>, ApiError> {
+    let node = context.node();
+    let is_lenient = node.config.strictness().allows(Leniency::LargeRecordSearch);
+    let record_bytes_max = (!is_lenient).then(|| replica.settings().max_decompressed_message_bytes);
+    let search = move |log: &LogSnapshot| {
+        let found = match timestamp {
+            MAX_TIMESTAMP => log.max_timestamp_offset()?,
+            timestamp => log.offset_for_timestamp(timestamp)?,
+        };
+        match (found.filter(|found| found.offset >= log.local_start_offset), record_bytes_max) {
+            (Some(found), Some(bytes_max)) if reaches_large_record(log, found.offset, bytes_max)? => {
+                Ok(Err(ApiError::bare(KafkaError::InvalidRecord)))
+            }
+            _ => Ok(Ok(found)),
+        }
+    };
+    node.replicas.look_up(replica, log, search).await?
+}
+
+fn partition_response(
+    index: i32,
+    found: Result<Option<TimestampAndOffset>, KafkaError>,
+) -> ListOffsetsPartitionResponse {
+    let mut out = ListOffsetsPartitionResponse { partition_index: index, ..ListOffsetsPartitionResponse::default() };
+    match found {
+        Err(error) => out.error_code = error.code(),
+        Ok(None) => {}
+        Ok(Some(found)) => {
+            out.timestamp = found.timestamp;
+            out.offset = found.offset;
+            out.leader_epoch = found.leader_epoch.unwrap_or(-1);
+        }
+    }
+    out
+}
+
+fn is_supported(timestamp: i64, version: i16) -> bool {
+    match timestamp {
+        0.. | LATEST | EARLIEST => true,
+        MAX_TIMESTAMP => version >= 7,
+        EARLIEST_LOCAL => version >= 8,
+        LATEST_TIERED => version >= 9,
+        EARLIEST_PENDING_UPLOAD => version >= 11,
+        _ => false,
+    }
+}
+
+/// The bound on the offsets that a search may reveal.
+#[derive(Clone, Copy)]
+struct Shown {
+    below: i64,
+    /// The error to return if no offset below the bound is found.
+    otherwise: Option<KafkaError>,
+}
+
+impl Shown {
+    fn of(self, found: Option<TimestampAndOffset>) -> Result<Option<TimestampAndOffset>, KafkaError> {
+        match found.filter(|found| found.offset < self.below) {
+            None => self.otherwise.map_or(Ok(None), Err),
+            found => Ok(found),
+        }
+    }
+}
+
+/// Looks up one partition's offset. If that needs records, it stores a search in `search`, whose result then replaces
+/// the returned value.
+fn look_up(
+    context: &RequestContext,
+    request: &ListOffsetsRequest,
+    topic: &str,
+    asked: &ListOffsetsPartition,
+    search: &mut Option<(Pending, Shown)>,
+) -> Result<Option<TimestampAndOffset>, KafkaError> {
+    let version = context.version();
+    if !is_supported(asked.timestamp, version) {
+        return Err(KafkaError::UnsupportedVersion);
+    }
+    let node = context.node();
+    let replica = node.find_replica(topic, asked.partition_index)?;
+    let view = replica.view();
+    let only_from_leader = request.replica_id != DEBUGGING_REPLICA;
+    view.check_leader(asked.current_leader_epoch, only_from_leader)?;
+    let bound = match (request.replica_id, request.isolation_level) {
+        (CONSUMER, 1) => ReadBound::LastStableOffset,
+        (CONSUMER, _) => ReadBound::HighWatermark,
+        _ => ReadBound::LogEndOffset,
+    };
+    let last_fetchable = view.bound(bound);
+    // A new leader must not return offsets below what an earlier leader may have shown. (The last stable offset may lie
+    // below its epoch for as long as a transaction stays open.)
+    let not_available =
+        view.is_leader && bound != ReadBound::LogEndOffset && view.leader_start_offset > view.log.high_watermark;
+    let unavailable = if version >= 5 { KafkaError::OffsetNotAvailable } else { KafkaError::LeaderNotAvailable };
+    let shown = Shown { below: last_fetchable, otherwise: not_available.then_some(unavailable) };
+    if let Some(remote) = node.remote.as_ref().filter(|_| replica.settings().tiering.is_some()) {
+        match asked.timestamp {
+            EARLIEST_LOCAL => return Ok(Some(view.log.with_epoch(view.log.local_start_offset))),
+            LATEST_TIERED => return shown.of(Some(remote.with_tiered(&replica, &view.log, |it| it.latest_tiered()))),
+            EARLIEST_PENDING_UPLOAD => {
+                return shown.of(Some(remote.with_tiered(&replica, &view.log, |it| it.earliest_pending_upload())));
+            }
+            0.. if view.log.is_remote(view.log.log_start_offset) => {
+                *search = Some((Pending::Remote(remote.search(&replica, asked.timestamp)), shown));
+                return Ok(None);
+            }
+            _ => {}
+        }
+    }
+    match asked.timestamp {
+        LATEST if not_available => Err(unavailable),
+        LATEST => Ok(Some(TimestampAndOffset {
+            timestamp: -1,
+            offset: last_fetchable,
+            leader_epoch: Some(view.leader_epoch),
+        })),
+        EARLIEST | EARLIEST_LOCAL => Ok(Some(view.log.earliest())),
+        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => {
+            Ok(Some(TimestampAndOffset { timestamp: -1, offset: -1, leader_epoch: Some(-1) }))
+        }
+        timestamp => {
+            *search = Some((Pending::Local { log: Arc::clone(&view.log), replica, timestamp }, shown));
+            Ok(None)
+        }
+    }
+}
+
+/// Whether a search that ends at `offset` has to decompress a record of more than `bytes_max` bytes.
+fn reaches_large_record(log: &LogSnapshot, offset: i64, bytes_max: i32) -> Result<bool, ReadError> {
+    let (batch, _memory) = log.read(offset, 1, log.log_end_offset, true)?.read_reserved()?;
+    let is_compressed = |header: &BatchHeader| header.compression().is_ok_and(|codec| codec != CompressionType::None);
+    let Some(header) = BatchHeader::parse(&batch).ok().filter(is_compressed) else { return Ok(false) };
+    let Ok(records) = RecordStream::new(&batch, MAX_DECOMPRESSED_BYTES) else { return Ok(false) };
+    let mut records = records.with_record_limit(bytes_max);
+    loop {
+        match records.next_meta() {
+            Some(Ok(record)) if header.record_offset(record.offset_delta) < offset => {}
+            last => return Ok(matches!(last, Some(Err(BatchError::InvalidRecord(_))))),
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! StreamsGroupDescribe (key 89), versions 0–1.
+//!
+//! Behaviour
+//! - A group with a topic that the caller may not describe is rejected entirely.
+//! - While the group is ready, internal topics are shown with the partitions that they have, else as the application has named them.
+//! Versions
+//! - 1: the assignor; the description of the topology, of which none is ever stored (KIP-1331).
+
+use super::described_groups::DescribedGroups;
+use super::{RequestContext, ResponseBudget, text, typed_api};
+use kafka_protocol::protocol::StrBytes;
+use ottla_base::errors::{ApiError, KafkaError};
+use ottla_coordinator::group::streams::api::TaskOffset;
+use ottla_coordinator::group::streams::tasks::Tasks;
+use ottla_coordinator::group::streams::topology::{InternalTopic, Subtopology, topic_names};
+use ottla_coordinator::group::streams::{ConfiguredTopology, StreamsGroup, StreamsGroupMember, assignor};
+use ottla_metadata::acl::{Operation, Resource};
+use ottla_protocol::messages::streams_group_describe_response::{self as wire_response, DescribedGroup};
+use ottla_protocol::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
+
+typed_api!("StreamsGroupDescribe", 0..=1, StreamsGroupDescribeRequest, handle; Describe Group, Describe Topic);
+
+/// `TopologyDescriptionStatus`.
+const NOT_STORED: i8 = 1;
+
+async fn handle(context: RequestContext, request: StreamsGroupDescribeRequest) -> DescribedGroups {
+    let mut groups = DescribedGroups::default();
+    let mut budget = ResponseBudget::new(&context);
+    for id in &request.group_ids {
+        let found = Box::pin(find(&context, id, &mut budget)).await;
+        let steps = found.as_ref().map_or(0, StreamsGroup::steps_to_describe);
+        let add = || {
+            let mut group = match found.and_then(|group| admit(&context, group, &mut budget)) {
+                Ok(group) => described(&group),
+                Err(ApiError { error, message }) => {
+                    DescribedGroup { error_code: error.code(), error_message: message.map(text), ..Default::default() }
+                }
+            };
+            group.group_id = text(id.as_str());
+            if group.error_code == 0 && request.include_authorized_operations {
+                group.authorized_operations = context.authorized_operations(Resource::Group(id));
+            }
+            if group.error_code == 0 && request.include_topology_description {
+                group.topology_description_status = NOT_STORED;
+            }
+            let is_denied = group.error_code == KafkaError::GroupAuthorizationFailed.code();
+            groups.add(
+                &StreamsGroupDescribeResponse { groups: vec![group], ..Default::default() },
+                context.version(),
+                is_denied,
+            );
+        };
+        context.node().groups.make_response(steps, add).await;
+    }
+    groups
+}
+
+async fn find(context: &RequestContext, id: &str, budget: &mut ResponseBudget) -> Result<StreamsGroup, ApiError> {
+    let groups = &context.node().groups;
+    if !groups.has_streams_protocol() {
+        return Err(ApiError::bare(KafkaError::UnsupportedVersion));
+    }
+    context.authorize(Operation::Describe, Resource::Group(id)).map_err(ApiError::bare)?;
+    budget.admit_group(id).await?;
+    groups.describe_streams_group(id).await
+}
+
+/// Charges a group to `budget`. The caller must be allowed to describe its topics.
+fn admit(context: &RequestContext, group: StreamsGroup, budget: &mut ResponseBudget) -> Result<StreamsGroup, ApiError> {
+    budget.use_up(group.bytes());
+    for name in group.topology().into_iter().flat_map(|topology| topic_names(topology)) {
+        context.authorize(Operation::Describe, Resource::Topic(name)).map_err(|error| {
+            ApiError::new(error, "The described group uses topics that the client is not authorized to describe.")
+        })?;
+    }
+    Ok(group)
+}
+
+fn described(group: &StreamsGroup) -> DescribedGroup {
+    let topology = group.topology().map(|topology| {
+        let ids = topology.subtopologies.iter().map(|part| part.subtopology_id.as_str());
+        let parts = order(ids.collect()).map(|at| subtopology(&topology.subtopologies[at], group.ready_topology()));
+        wire_response::Topology { epoch: topology.epoch, subtopologies: Some(parts.collect()) }
+    });
+    DescribedGroup {
+        group_state: text(group.state().name()),
+        group_epoch: group.epoch,
+        assignment_epoch: group.assignment_epoch,
+        topology,
+        members: group.members.values().map(|it| member(group, it)).collect(),
+        assignor_name: Some(text(assignor::NAME)),
+        ..Default::default()
+    }
+}
+
+/// Returns the indexes of `names` in alphabetical order.
+fn order(names: Vec<&str>) -> impl Iterator<Item = usize> {
+    let mut places: Vec<(&str, usize)> = names.into_iter().zip(0..).collect();
+    places.sort_unstable();
+    places.into_iter().map(|(_, at)| at)
+}
+
+fn subtopology(part: &Subtopology, configured: Option<&ConfiguredTopology>) -> wire_response::Subtopology {
+    let names = |names: &[String]| {
+        let mut names: Vec<StrBytes> =
+            order(names.iter().map(String::as_str).collect()).map(|at| text(&names[at])).collect();
+        if configured.is_some() {
+            names.dedup();
+        }
+        names
+    };
+    let topic = |topic: &InternalTopic| {
+        let mut topic_configs: Vec<_> = topic.topic_configs.iter().map(|it| pair(&it.key, &it.value)).collect();
+        if configured.is_some() {
+            ottla_java::hash_order(&mut topic_configs, key_hash);
+        }
+        let partitions = configured.map_or(topic.partitions, |configured| configured.partitions_of(topic));
+        wire_response::TopicInfo {
+            name: text(&topic.name),
+            partitions,
+            replication_factor: topic.replication_factor,
+            topic_configs,
+        }
+    };
+    let topics =
+        |all: &[InternalTopic]| order(all.iter().map(|it| &*it.name).collect()).map(|at| topic(&all[at])).collect();
+    wire_response::Subtopology {
+        subtopology_id: text(&part.subtopology_id),
+        source_topics: names(&part.source_topics),
+        repartition_sink_topics: names(&part.repartition_sink_topics),
+        state_changelog_topics: topics(&part.state_changelog_topics),
+        repartition_source_topics: topics(&part.repartition_source_topics),
+    }
+}
+
+fn member(group: &StreamsGroup, member: &StreamsGroupMember) -> wire_response::Member {
+    let profile = &member.metadata;
+    let reported = group.task_offsets(&member.id);
+    let mut client_tags: Vec<_> = profile.client_tags.iter().map(|tag| pair(&tag.key, &tag.value)).collect();
+    ottla_java::hash_order(&mut client_tags, key_hash);
+    wire_response::Member {
+        member_id: text(&*member.id),
+        member_epoch: member.current.epoch,
+        instance_id: profile.instance_id.as_ref().map(text),
+        rack_id: profile.rack_id.as_ref().map(text),
+        client_id: text(&profile.client_id),
+        client_host: text(&profile.client_host),
+        topology_epoch: profile.topology_epoch,
+        process_id: text(&profile.process_id),
+        user_endpoint: profile
+            .user_endpoint
+            .as_ref()
+            .map(|it| wire_response::Endpoint { host: text(&it.host), port: it.port }),
+        client_tags,
+        task_offsets: offsets(reported.map_or(&[], |it| &it.offsets)),
+        task_end_offsets: offsets(reported.map_or(&[], |it| &it.end_offsets)),
+        assignment: assignment(&member.current.assigned),
+        target_assignment: assignment(group.target(&member.id)),
+        is_classic: false,
+    }
+}
+
+fn assignment(tasks: &Tasks) -> wire_response::Assignment {
+    let entry = |(id, partitions): (String, _)| wire_response::TaskIds { subtopology_id: text(id), partitions };
+    let [active_tasks, standby_tasks, warmup_tasks] = tasks.lists().map(|list| list.into_iter().map(entry).collect());
+    wire_response::Assignment { active_tasks, standby_tasks, warmup_tasks }
+}
+
+fn offsets(all: &[TaskOffset]) -> Vec<wire_response::TaskOffset> {
+    let one = |TaskOffset { subtopology, partition, offset }: &TaskOffset| wire_response::TaskOffset {
+        subtopology_id: text(subtopology),
+        partition: *partition,
+        offset: *offset,
+    };
+    all.iter().map(one).collect()
+}
+
+fn pair(key: &str, value: &str) -> wire_response::KeyValue {
+    wire_response::KeyValue { key: text(key), value: text(value) }
+}
+
+fn key_hash(pair: &wire_response::KeyValue) -> i32 {
+    ottla_java::string_hash(&pair.key)
+}

@@ -1,0 +1,20 @@
+//! Connections to other nodes.
+//!
+//! In reading order: `dialer` (opens a connection of `ottla_client`), [`fetched`] (one Fetch and its
+//! response), [`fetch`] (followers, with sessions), [`metadata`] (observers), [`voter_versions`] (joining voters),
+//! `deleted_prefixes` (a tagged field of Fetch).
+//!
+//! Runs in the task that asks.
+//!
+//! Invariant: a response gets memory in proportion to what has arrived of it, and every call has a timeout.
+
+pub(crate) mod deleted_prefixes;
+pub mod diagnosis;
+mod dialer;
+pub mod fetch;
+pub mod fetched;
+pub mod metadata;
+pub mod voter_versions;
+
+pub use dialer::{Dialer, is_hang_up};
+pub use voter_versions::kraft_versions_of;

@@ -1,7 +1,0 @@
-//! The schema registry as handlers and HTTP routes use it: [`calls`] takes a call to the leader of `_schemas`, and
-//! [`lookup`] makes the calls of schema validation. The crate `ottla_registry` decides, and `coordinator/schemas.rs`
-//! runs it. `others` detects another registry.
-
-pub mod calls;
-pub mod lookup;
-mod others;

@@ -1,0 +1,106 @@
+//! What the features for tests read or change in a decoded request and its response. An API has at most one adapter.
+
+use super::observations::{Observation, observe};
+use super::order;
+use crate::request::context::{Racing, RequestContext};
+use crate::testing::chaos::heartbeat_interval_ms;
+use kafka_protocol::protocol::Request;
+use ottla_config::strict::Leniency;
+use ottla_protocol::messages::{
+    ApiVersionsRequest, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, DescribeAclsRequest,
+    DescribeClientQuotasRequest, DescribeLogDirsRequest, ListConfigResourcesRequest, ListOffsetsRequest,
+    ListOffsetsResponse, MetadataRequest, MetadataResponse, OffsetFetchRequest, ProduceRequest,
+    StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
+};
+use std::any::Any;
+use std::collections::BTreeMap;
+
+/// The part of an adapter that runs on the handler's response.
+pub(crate) type OnResponse = Box<dyn FnOnce(&RequestContext, &mut dyn Any) + Send>;
+
+/// Shows a decoded request to its API's adapter. The types are erased, so that the other APIs need no empty adapters.
+#[inline]
+pub(crate) fn adapt(context: &RequestContext, request: &dyn Any) -> Option<OnResponse> {
+    let node = context.node();
+    let has_features =
+        node.testing.observer.is_some() || node.testing.controls.is_some() || node.config.strictness().is_strict();
+    if has_features { run_adapter(context, request) } else { None }
+}
+
+fn run_adapter(context: &RequestContext, request: &dyn Any) -> Option<OnResponse> {
+    let connection = &context.connection;
+    let reorders = !context.node().config.strictness().allows(Leniency::SortedLists)
+        && !connection.is_own
+        && !connection.is_of_node();
+    match context.header.api_key {
+        ProduceRequest::KEY => produce(context, typed(request.downcast_ref())?),
+        ListOffsetsRequest::KEY => list_offsets(typed(request.downcast_ref())?),
+        MetadataRequest::KEY => metadata(typed(request.downcast_ref()).filter(|_| reorders).cloned()),
+        OffsetFetchRequest::KEY if reorders => {
+            let request = OffsetFetchRequest::clone(typed(request.downcast_ref())?);
+            then(move |context, response| order::offsets(&context.node().metadata.image(), &request, response))
+        }
+        DescribeClientQuotasRequest::KEY if reorders => {
+            let is_filtered = !typed(request.downcast_ref::<DescribeClientQuotasRequest>())?.components.is_empty();
+            then(move |_, response| order::quotas(is_filtered, response))
+        }
+        ListConfigResourcesRequest::KEY if reorders => then(|_, response| order::config_resources(response)),
+        DescribeAclsRequest::KEY if reorders => then(|_, response| order::acls(response)),
+        DescribeLogDirsRequest::KEY if reorders => then(|_, response| order::log_dirs(response)),
+        ApiVersionsRequest::KEY => {
+            observe(context, || Observation::AskedForApiVersions);
+            None
+        }
+        ConsumerGroupHeartbeatRequest::KEY => then(|context, it: &mut ConsumerGroupHeartbeatResponse| {
+            it.heartbeat_interval_ms = heartbeat_interval_ms(context, it.heartbeat_interval_ms);
+        }),
+        StreamsGroupHeartbeatRequest::KEY => then(|context, it: &mut StreamsGroupHeartbeatResponse| {
+            it.heartbeat_interval_ms = heartbeat_interval_ms(context, it.heartbeat_interval_ms);
+        }),
+        _ => None,
+    }
+}
+
+fn produce(context: &RequestContext, request: &ProduceRequest) -> Option<OnResponse> {
+    let topics = request.topic_data.iter().map(|topic| (topic.name.as_str(), topic.topic_id));
+    Racing::of(context)?.before_produce(request.acks, topics);
+    None
+}
+
+fn list_offsets(request: &ListOffsetsRequest) -> Option<OnResponse> {
+    let request = request.clone();
+    then(move |context, response: &mut ListOffsetsResponse| {
+        for (asked, topic) in request.topics.iter().filter(|it| !it.partitions.is_empty()).zip(&response.topics) {
+            let timestamps = asked.partitions.iter().map(|it| (it.partition_index, it.timestamp));
+            let timestamps = BTreeMap::from_iter(timestamps);
+            for found in topic.partitions.iter().filter(|it| it.error_code == 0 && it.offset >= 0) {
+                let (index, offset) = (found.partition_index, found.offset);
+                let Some(&timestamp) = timestamps.get(&index) else { continue };
+                observe(context, || Observation::OffsetListed { topic: &topic.name, index, timestamp, offset });
+            }
+        }
+    })
+}
+
+/// The request is given only if its response is to be reordered.
+fn metadata(request: Option<MetadataRequest>) -> Option<OnResponse> {
+    then(move |context, response: &mut MetadataResponse| {
+        if response.error_code == 0 {
+            observe(context, || Observation::GotMetadata(response));
+            request.iter().for_each(|request| order::metadata(request, response));
+        }
+    })
+}
+
+fn then<R: Any>(adapter: impl FnOnce(&RequestContext, &mut R) + Send + 'static) -> Option<OnResponse> {
+    Some(Box::new(|context, response| {
+        if let Some(response) = typed(response.downcast_mut()) {
+            adapter(context, response);
+        }
+    }))
+}
+
+fn typed<T>(message: Option<T>) -> Option<T> {
+    debug_assert!(message.is_some(), "the adapter and the handler of an API use different types");
+    message
+}

@@ -1,0 +1,129 @@
+//! Passes a client's authorized request to a coordinator or a share partition. Faults come before it, and its result is
+//! observed.
+
+use super::first_use::{check_group_coordinator, check_producer_ids};
+use crate::request::context::{Racing, RequestContext};
+use crate::share::partitions::{self, Acknowledged};
+use crate::testing::chaos::UnderChaos;
+use crate::testing::observe::Observing;
+use crate::testing::state::faults::FaultTarget;
+use ottla_base::errors::KafkaError;
+use ottla_config::strict::Leniency;
+use ottla_coordinator::group::api::{GroupRequest, GroupResponse, OffsetCommitRequest};
+use ottla_coordinator::transaction::TransactionState;
+use ottla_coordinator::transaction::api::{Operation, OperationOutcome};
+use ottla_replication::share_partition::sessions::{MemberKey, PartitionId};
+use ottla_replication::share_partition::{Acknowledgement, Settings};
+use ottla_storage::log::Producer;
+
+pub(crate) async fn ask_as_member(
+    context: &RequestContext,
+    group_id: &str,
+    request: GroupRequest,
+) -> Result<GroupResponse, KafkaError> {
+    let node = context.node();
+    if let Some(chaos) = UnderChaos::of(context) {
+        Box::pin(chaos.before_member_request(group_id, &request)).await;
+    }
+    let (member_ids, epoch) = if node.testing.controls.is_some() { senders(&request) } else { (Vec::new(), 0) };
+    let observed = Observing::of(context).and_then(|it| Some((it, it.member_request(group_id, &request)?)));
+    let response = node.groups.request(group_id, request).await;
+    if let Some((observing, pending)) = observed {
+        observing.at(node.clock.now()).member_response(group_id, pending, &response);
+    }
+    let mut response = response?;
+    member_ids.iter().for_each(|member_id| context.on_member_response(group_id, member_id));
+    if let GroupResponse::ConsumerHeartbeat(Err(failure)) | GroupResponse::StreamsHeartbeat(Err(failure)) =
+        &mut response
+    {
+        *failure = context.for_member(epoch, failure.clone());
+    }
+    Ok(response)
+}
+
+/// Returns the members that a request is from, and the epoch of one that is not in a classic group.
+fn senders(request: &GroupRequest) -> (Vec<String>, i32) {
+    match request {
+        GroupRequest::JoinGroup(_, it) => (vec![it.member_id.clone()], 0),
+        GroupRequest::SyncGroup(it) => (vec![it.member_id.clone()], 0),
+        GroupRequest::Heartbeat(it) => (vec![it.member_id.clone()], 0),
+        GroupRequest::LeaveGroup(it) => (it.members.iter().map(|member| member.member_id.clone()).collect(), 0),
+        GroupRequest::ConsumerHeartbeat(_, it) => (vec![it.member_id.clone()], it.member_epoch),
+        GroupRequest::StreamsHeartbeat(_, it) => (vec![it.member_id.clone()], it.member_epoch),
+        _ => (Vec::new(), 0),
+    }
+}
+
+/// Commits offsets by calling `store`. `transaction` is the producer id of a TxnOffsetCommit.
+pub(crate) async fn commit<F: Future<Output = Result<GroupResponse, KafkaError>>>(
+    context: &RequestContext,
+    request: OffsetCommitRequest,
+    transaction: Option<i64>,
+    store: impl FnOnce(OffsetCommitRequest) -> F,
+) -> Result<GroupResponse, KafkaError> {
+    let observing = Observing::of(context).inspect(|it| it.committing(&request));
+    let store = |request: OffsetCommitRequest| async move {
+        if transaction.is_none() {
+            check_group_coordinator(context)?;
+        }
+        let observed = observing.and_then(|it| it.begin_commit(&request));
+        let response = store(request).await;
+        observed.into_iter().for_each(|commit| commit.finish(&response, transaction));
+        response
+    };
+    match UnderChaos::of(context) {
+        Some(chaos) => Box::pin(chaos.commit(request, store)).await,
+        None => store(request).await,
+    }
+}
+
+pub(crate) fn acknowledge(
+    context: &RequestContext,
+    member: &MemberKey,
+    id: PartitionId,
+    batches: &[Acknowledgement],
+    settings: &Settings,
+) -> Option<Acknowledged> {
+    UnderChaos::of(context).into_iter().for_each(|chaos| chaos.before_acknowledge(member, id, batches));
+    let acknowledged = partitions::acknowledge(context.node(), member, id, batches, settings)?;
+    if let Some(observing) = Observing::of(context).filter(|_| !matches!(acknowledged, Acknowledged::Decided(Err(_)))) {
+        observing.acknowledged(&member.group_id, id, batches);
+    }
+    Some(acknowledged)
+}
+
+/// Returns the next epoch of a transactional id's producer, or a new producer if there is no such id.
+pub(crate) async fn init_producer(
+    context: &RequestContext,
+    transactional: Option<(&str, Operation)>,
+) -> Result<OperationOutcome, KafkaError> {
+    let node = context.node();
+    let Some((id, operation)) = transactional else {
+        check_producer_ids(context)?;
+        return Ok(OperationOutcome::Producer(Producer { id: node.transactions.new_producer_id().await?, epoch: 0 }));
+    };
+    let mut waits_for_markers = true;
+    if !node.config.strictness().allows(Leniency::AbortAtInit) {
+        match node.transactions.describe(id).await {
+            // The retry does wait, because on Kafka its result depends on a race with the markers.
+            Ok(known) => waits_for_markers = known.state != TransactionState::Ongoing,
+            Err(KafkaError::TransactionalIdNotFound) => check_producer_ids(context)?,
+            Err(error) => return Err(error),
+        }
+    }
+    node.transactions.submit(id, operation, waits_for_markers).await.response().await?
+}
+
+pub(crate) async fn end_transaction(
+    context: &RequestContext,
+    id: &str,
+    operation: Operation,
+) -> Result<OperationOutcome, KafkaError> {
+    if let Some(chaos) = UnderChaos::of(context) {
+        Box::pin(chaos.before_end_txn(id)).await;
+        context.injected(FaultTarget::Request)?;
+    }
+    let response = context.node().transactions.request(id, operation).await?;
+    Racing::of(context).into_iter().for_each(|racing| racing.on_transaction_ended(id));
+    Ok(response)
+}

@@ -1,0 +1,55 @@
+//! Tests of complete nodes, one module for each subject.
+
+pub(crate) mod admin_listener;
+pub(crate) mod api_table;
+pub(crate) mod assignors;
+pub(crate) mod churn;
+pub(crate) mod clock;
+pub(crate) mod compaction;
+pub(crate) mod configs;
+pub(crate) mod consumer_groups;
+pub(crate) mod controller_listener;
+pub(crate) mod controls;
+pub(crate) mod default_dir;
+pub(crate) mod disks;
+pub(crate) mod dynamic_configs;
+pub(crate) mod effects;
+pub(crate) mod features;
+pub(crate) mod fencing;
+pub(crate) mod fetch;
+pub(crate) mod followers;
+pub(crate) mod group_metrics;
+pub(crate) mod groups;
+pub(crate) mod inspection;
+pub(crate) mod isolated_coordinator;
+pub(crate) mod joining;
+pub(crate) mod large_groups;
+pub(crate) mod links;
+pub(crate) mod memory_limit;
+pub(crate) mod moves;
+pub(crate) mod observers;
+pub(crate) mod offsets;
+pub(crate) mod produce;
+pub(crate) mod quotas;
+pub(crate) mod rejections;
+pub(crate) mod restart;
+pub(crate) mod rust_api;
+pub(crate) mod schema_validation;
+pub(crate) mod scram;
+pub(crate) mod security;
+pub(crate) mod seed;
+pub(crate) mod share_partitions;
+pub(crate) mod space;
+pub(crate) mod startup;
+pub(crate) mod strict;
+pub(crate) mod strimzi;
+pub(crate) mod tiered;
+pub(crate) mod tool_connections;
+pub(crate) mod topics;
+pub(crate) mod transactions;
+pub(crate) mod voters;
+pub(crate) mod waiting;
+pub(crate) mod wire;
+// Only a build with debug assertions counts locks.
+#[cfg(debug_assertions)]
+pub(crate) mod locks;

@@ -1,0 +1,57 @@
+//! The leader that a share consumer gets with an error that is unrelated to leadership.
+
+use crate::harness::fixture::*;
+use crate::node::share_partitions::{ACCEPT, EARLIEST, Member, SETTINGS, prepare};
+use ottla_base::errors::KafkaError;
+use ottla_protocol::generated::share_acknowledge_request::{
+    AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch,
+};
+use ottla_protocol::generated::share_fetch_request::{FetchPartition, FetchTopic};
+use ottla_protocol::generated::{ShareAcknowledgeRequest, ShareFetchRequest};
+
+/// Returns the leader id and epoch of a failed fetch and of a failed acknowledgement.
+fn hints(strict: &str) -> [(i32, i32); 2] {
+    let dir = tempfile::tempdir().unwrap();
+    let mut options = Broker::options(dir.path(), SETTINGS);
+    options.environment.push(("OTTLA_STRICT".into(), strict.into()));
+    let broker = Broker::of(options);
+    let mut client = prepare(&broker, &[EARLIEST]);
+    let mut peer = Member::join(&broker);
+    assert_eq!(peer.consume(&[ACCEPT]), (0, 9));
+
+    let missing = FetchPartition { partition_index: 7, ..FetchPartition::default() };
+    let request = ShareFetchRequest {
+        group_id: Some(s("g")),
+        member_id: Some(s(&unique("m"))),
+        topics: vec![FetchTopic { topic_id: peer.topic_id, partitions: vec![missing] }],
+        ..ShareFetchRequest::default()
+    };
+    let fetched = client.call(&request, 2).responses.remove(0).partitions.remove(0);
+    assert_eq!(fetched.error_code, KafkaError::UnknownTopicOrPartition.code());
+
+    let not_acquired = AcknowledgementBatch { first_offset: 10, last_offset: 10, acknowledge_types: vec![ACCEPT] };
+    let partitions = vec![AcknowledgePartition { partition_index: 0, acknowledgement_batches: vec![not_acquired] }];
+    let request = ShareAcknowledgeRequest {
+        group_id: request.group_id,
+        member_id: request.member_id,
+        share_session_epoch: 1,
+        is_renew_ack: false,
+        topics: vec![AcknowledgeTopic { topic_id: peer.topic_id, partitions }],
+    };
+    let acknowledged = client.call(&request, 2).responses.remove(0).partitions.remove(0);
+    assert_eq!(acknowledged.error_code, KafkaError::InvalidRecordState.code());
+    [
+        (fetched.current_leader.leader_id, fetched.current_leader.leader_epoch),
+        (acknowledged.current_leader.leader_id, acknowledged.current_leader.leader_epoch),
+    ]
+}
+
+#[test]
+fn an_error_does_not_send_a_share_consumer_to_broker_0() {
+    assert_eq!(hints("0"), [(-1, -1); 2]);
+}
+
+#[test]
+fn strict_mode_names_broker_0_as_kafka_does() {
+    assert_eq!(hints("1"), [(0, 0); 2]);
+}
