@@ -29,7 +29,7 @@ use serde_json::{Value, json};
 const OWN_TAG: i32 = 0x4f74;
 
 /// Returns every sample by its name, as this build writes it.
-pub fn written() -> Vec<(&'static str, Bytes)> {
+pub(super) fn written() -> Vec<(&'static str, Bytes)> {
     let chunk = Chunk { topic_id: TOPIC_ID, partition: 0, log: 100..205, batches: batch_at_offset_100() };
     let import = r#"{"schemaType":"AVRO","schema":"\"int\"","references":[],"metadata":null,"ruleSet":null,"id":7,"version":3,"guid":null,"deleted":false,"dryRun":false}"#;
     let call = |method: &str, target: &str, body: &'static str| -> Bytes {

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use std::path::Path;
 
 /// The file, in a node's home, that has the admin listener's URL.
-pub const URL_FILE: &str = "admin-url";
+pub(super) const URL_FILE: &str = "admin-url";
 const IDS_FILE: &str = "ids.json";
 /// The name has a capital letter, to cover its escaping in the snapshot's file name.
 const SNAPSHOT: &str = "Seeded";
@@ -59,7 +59,7 @@ fn transactional_id(client: &mut Client) -> TransactionalId {
 }
 
 /// Stores everything that the checks look for. It takes two starts, and returns the node of the last one.
-pub fn fill(binary: &str, home: &Path) -> Released {
+pub(super) fn fill(binary: &str, home: &Path) -> Released {
     let node = Released::start(binary, home, &[]);
     set_config(&mut Client::connect(node.address), BROKER, "", SETTING, AT_FIRST_STARTUP);
     node.end("-TERM");

@@ -15,7 +15,7 @@ const COPY: &str = "copy";
 const TOPIC: i8 = 2;
 
 /// Starts a seeded node of the release, and copies it.
-pub fn fill(binary: &str, home: &Path) -> Released {
+pub(super) fn fill(binary: &str, home: &Path) -> Released {
     let seed = Some(Path::new(env!("CARGO_MANIFEST_DIR")).join("formats/source.yaml"));
     let node = Released::of(binary, home, Options { seed, ..options_with_registry(home) });
     let url = std::fs::read_to_string(home.join(schemas::URL_FILE)).unwrap();

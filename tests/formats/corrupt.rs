@@ -9,7 +9,7 @@ use crate::harness::fixture::*;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-pub const MANIFEST: &str = ".ottla-manifest.deleted";
+pub(super) const MANIFEST: &str = ".ottla-manifest.deleted";
 const CORRUPT_MESSAGE: i16 = 2;
 const RECORDS: i64 = 5;
 /// The offset of the record that is lost or corrupt.
@@ -43,7 +43,7 @@ fn records(offsets: impl IntoIterator<Item = i64>) -> Vec<(i64, String)> {
 }
 
 /// Stores everything that the checks look for. It takes three starts, and returns the node of the last one.
-pub fn fill(home: &Path, start: impl Fn() -> Released) -> Released {
+pub(super) fn fill(home: &Path, start: impl Fn() -> Released) -> Released {
     let node = start();
     let client = &mut Client::connect(node.address);
     for topic in ["intact", "lost"] {

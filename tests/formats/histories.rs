@@ -20,7 +20,7 @@ const ENDS: [&str; 2] = ["stopped", "killed"];
 const ISR_HISTORY_START: [u8; 7] = [1, 20, 0, 1, 0xf4, 0x9e, 0x01];
 
 /// Fills a cluster and stops its third node. Returns the other two, which have the topics `deleted` and `purged`.
-pub fn fill(binary: &str, homes: &[PathBuf; 3]) -> [Released; 2] {
+pub(super) fn fill(binary: &str, homes: &[PathBuf; 3]) -> [Released; 2] {
     let settings = ["log.cleaner.backoff.ms=100", "metadata.log.max.snapshot.interval.ms=500"];
     let [first, second, third] = Released::start_cluster_with(binary, homes, &settings);
     let (client, remaining) = (&mut Client::connect(first.address), &homes[..2]);

@@ -55,7 +55,7 @@ const KEPT: (&str, &str) = ("retention.ms", "-1");
 const FIRST_RELEASE: &str = "format-1.tar.gz";
 /// The last release that let a topic have `remote.storage.enable=true` without a store. Its archive has the directory
 /// `tiered`.
-pub const LAST_WITH_TIERED_TOPICS: &str = "format-2.tar.gz";
+pub(crate) const LAST_WITH_TIERED_TOPICS: &str = "format-2.tar.gz";
 const LAST_OF_FORMAT_3: &str = "format-3.tar.gz";
 const LAST_OF_FORMAT_4: &str = "format-4.tar.gz";
 const LAST_OF_FORMAT_5: &str = "format-5.tar.gz";
@@ -327,7 +327,7 @@ fn check_cluster(brokers: &[Broker]) {
 }
 
 /// The settings of node `id` of a cluster whose controllers listen at `ports`.
-pub fn of_cluster(id: usize, ports: [u16; 3]) -> Vec<String> {
+pub(crate) fn of_cluster(id: usize, ports: [u16; 3]) -> Vec<String> {
     let voters: Vec<String> = NODES.iter().zip(ports).map(|(id, port)| format!("{id}@127.0.0.1:{port}")).collect();
     vec![
         format!("node.id={id}"),
@@ -337,7 +337,7 @@ pub fn of_cluster(id: usize, ports: [u16; 3]) -> Vec<String> {
     ]
 }
 
-pub fn options(dir: &Path, settings: &[String]) -> Options {
+pub(crate) fn options(dir: &Path, settings: &[String]) -> Options {
     std::fs::create_dir_all(dir).unwrap();
     let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
     let environment = vec![("CLUSTER_ID".to_owned(), CLUSTER_ID.to_owned())];
@@ -392,7 +392,7 @@ fn unpack_all(is_wanted: fn(&Path) -> bool) -> Vec<tempfile::TempDir> {
     dirs
 }
 
-pub fn unpack(archive: &Path) -> tempfile::TempDir {
+pub(crate) fn unpack(archive: &Path) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     assert!(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()).status().unwrap().success());
     dir

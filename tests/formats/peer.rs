@@ -33,7 +33,7 @@ use raft::eraftpb::{Entry, EntryType};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-pub const TOPIC_ID: Uuid = Uuid::from_u128(0x0102_0304_0506_0708_090a_0b0c_0d0e_0f10);
+pub(super) const TOPIC_ID: Uuid = Uuid::from_u128(0x0102_0304_0506_0708_090a_0b0c_0d0e_0f10);
 const DIRECTORY: Uuid = Uuid::from_u128(0x2122_2324_2526_2728_292a_2b2c_2d2e_2f30);
 
 fn text(text: &str) -> String {
@@ -432,7 +432,7 @@ fn delegated_request() -> Bytes {
     delegated::encode(&sender, &body).unwrap()
 }
 
-pub fn bytes_of(write: impl FnOnce(&mut BytesMut)) -> Bytes {
+pub(super) fn bytes_of(write: impl FnOnce(&mut BytesMut)) -> Bytes {
     let mut out = BytesMut::new();
     write(&mut out);
     out.freeze()
@@ -442,7 +442,7 @@ fn file() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("formats/peer.txt")
 }
 
-pub fn recorded() -> BTreeMap<String, Bytes> {
+pub(super) fn recorded() -> BTreeMap<String, Bytes> {
     let line = |line: &str| {
         let (name, hex) = line.split_once(' ').unwrap();
         let bytes = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap());

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Fills a cluster and stops its third node. Returns the other two once they have stored that they remained in the ISR.
-pub fn fill_degraded(binary: &str, homes: &[PathBuf; 3]) -> [Released; 2] {
+pub(super) fn fill_degraded(binary: &str, homes: &[PathBuf; 3]) -> [Released; 2] {
     let [first, second, third] = Released::start_cluster(binary, homes);
     super::fill_cluster(&mut Client::connect(first.address));
     third.end("-TERM");
@@ -28,11 +28,11 @@ fn stored_in_sync_epoch(home: &Path) -> Option<i32> {
     manifest.split_once("in-sync ")?.1.split(' ').next()?.parse().ok()
 }
 
-pub fn disk() -> Arc<DiskStorage> {
+pub(super) fn disk() -> Arc<DiskStorage> {
     Arc::new(DiskStorage::new(SyncMode::Ephemeral))
 }
 
-pub fn open_log(dir: &Path, params: OpenParams) -> Log {
+pub(super) fn open_log(dir: &Path, params: OpenParams) -> Log {
     Log::open(disk(), dir, LogConfig::default(), params, Now::default()).unwrap()
 }
 

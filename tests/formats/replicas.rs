@@ -26,7 +26,7 @@ const PREFIX: DeletedPrefix = DeletedPrefix { end_offset: 2, leader_epoch: 1 };
 const REPORT: CompactionReport = CompactionReport { purged_end: 4, unknown_end: 3, cleaned_end: 5, unclean_epoch: 1 };
 
 /// Returns the value of each field by its name.
-pub fn written() -> [(&'static str, Bytes); 2] {
+pub(super) fn written() -> [(&'static str, Bytes); 2] {
     let deletions = bytes_of(|to| {
         to.put_u128(TOPIC_ID.as_u128());
         to.put_i32(0);

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use std::path::Path;
 
 /// The file, in a node's home, that has the registry's URL.
-pub const URL_FILE: &str = "registry-url";
+pub(super) const URL_FILE: &str = "registry-url";
 const RESPONSES_FILE: &str = "answers.json";
 /// The id of the schema that was deleted permanently. No schema has a higher one.
 const HIGHEST_ID: i32 = 8;
@@ -18,7 +18,7 @@ fn call(home: &Path, method: &str, path: &str, body: Option<&Value>) -> (u16, Va
     super::call(&home.join(URL_FILE), method, path, body)
 }
 
-pub fn ok(home: &Path, method: &str, path: &str, body: Option<&Value>) -> Value {
+pub(super) fn ok(home: &Path, method: &str, path: &str, body: Option<&Value>) -> Value {
     let (status, response) = call(home, method, path, body);
     let expected = if method == "DELETE" && path.starts_with("/contexts/") { 204 } else { 200 };
     assert_eq!(status, expected, "{method} {path}: {response}");
@@ -26,7 +26,7 @@ pub fn ok(home: &Path, method: &str, path: &str, body: Option<&Value>) -> Value 
 }
 
 /// Returns the schema's id.
-pub fn register(home: &Path, subject: &str, schema: &Value) -> Value {
+pub(super) fn register(home: &Path, subject: &str, schema: &Value) -> Value {
     ok(home, "POST", &format!("/subjects/{subject}/versions"), Some(schema))["id"].take()
 }
 
@@ -54,7 +54,7 @@ fn live_schemas() -> [(&'static str, Value); 6] {
 }
 
 /// Stores everything that [`check`] looks for.
-pub fn fill(home: &Path) {
+pub(super) fn fill(home: &Path) {
     let deleted = [("soft", avro("Soft", json!([]))), ("permanent", avro("Permanent", json!([])))];
     for (id, (subject, schema)) in (1..).zip(live_schemas().into_iter().chain(deleted)) {
         assert_eq!(register(home, subject, &schema), id);
@@ -80,7 +80,7 @@ pub fn fill(home: &Path) {
 }
 
 /// Adds a context with its own ids and settings, and one that was deleted. Precondition: [`fill`] has run.
-pub fn fill_contexts(home: &Path) {
+pub(super) fn fill_contexts(home: &Path) {
     for subject in [":.team:orders-value", ":.gone:orders-value"] {
         assert_eq!(register(home, subject, &avro("Other", json!([]))), 1);
     }
@@ -96,7 +96,7 @@ pub fn fill_contexts(home: &Path) {
 }
 
 /// Adds a subject whose schema gets its metadata from the settings. Precondition: [`fill_contexts`] has run.
-pub fn fill_metadata_settings(home: &Path) {
+pub(super) fn fill_metadata_settings(home: &Path) {
     let settings = json!({
         "defaultMetadata": { "properties": { "owner": "ann" } },
         "overrideMetadata": { "properties": { "tier": "gold" } },
@@ -120,7 +120,7 @@ fn responses(home: &Path) -> Map<String, Value> {
 }
 
 /// Checks that everything of [`fill`] is there, and that the registry still works. `round` counts the earlier calls.
-pub fn check(home: &Path, round: i32) {
+pub(super) fn check(home: &Path, round: i32) {
     wait_for("the registry", || call(home, "GET", "/subjects", None).0 == 200);
     let replies = responses(home);
     assert!(replies.len() > HIGHEST_ID as usize);

@@ -18,7 +18,7 @@ const ACCEPT: i8 = 1;
 const REJECT: i8 = 3;
 
 /// Returns the node's settings, with timeouts so long that no session or transaction expires during a test.
-pub fn settings() -> Vec<String> {
+pub(super) fn settings() -> Vec<String> {
     let mut all: Vec<String> = security::SETTINGS.iter().map(|setting| (*setting).to_owned()).collect();
     for kind in ["consumer", "share", "streams"] {
         all.push(format!("group.{kind}.session.timeout.ms=36000000"));
@@ -38,7 +38,7 @@ pub fn settings() -> Vec<String> {
 }
 
 /// Stores everything that [`check`] looks for.
-pub fn fill(address: SocketAddr) {
+pub(super) fn fill(address: SocketAddr) {
     let client = &mut connect_at(address, "admin");
     let topic_id = create(client, "queue", 1, &[KEPT]);
     for value in ["a", "b", "c", "d", "e"] {
@@ -55,7 +55,7 @@ pub fn fill(address: SocketAddr) {
 }
 
 /// Checks that the data of [`fill`] is present and still usable. `round` counts the earlier calls.
-pub fn check(address: SocketAddr, round: i32) {
+pub(super) fn check(address: SocketAddr, round: i32) {
     let client = &mut connect_at(address, "admin");
     let tokens = client.call(&DescribeDelegationTokenRequest::default().with_owners(None), 3).tokens;
     let [token] = &tokens[..] else { panic!("{tokens:?}") };
@@ -242,7 +242,7 @@ fn acquire(client: &mut Client, topic_id: Uuid, share_session_epoch: i32) -> Vec
 }
 
 /// Returns the id of the topic that the member is assigned.
-pub fn join_share_group(client: &mut Client) -> Uuid {
+pub(super) fn join_share_group(client: &mut Client) -> Uuid {
     let mut response = client.call(&share_heartbeat(0).with_subscribed_topic_names(Some(vec![name("queue")])), 1);
     let mut topic_id = None;
     wait_for("an assignment", || {
@@ -253,12 +253,12 @@ pub fn join_share_group(client: &mut Client) -> Uuid {
     topic_id.unwrap()
 }
 
-pub fn leave_share_group(client: &mut Client) {
+pub(super) fn leave_share_group(client: &mut Client) {
     assert_eq!(client.call(&share_heartbeat(-1), 1).error_code, 0);
 }
 
 /// Acquires five records as a share consumer, accepts offsets 0 and 1, and rejects offset 3.
-pub fn fill_share_group(client: &mut Client, topic_id: Uuid) {
+pub(super) fn fill_share_group(client: &mut Client, topic_id: Uuid) {
     const GROUP: i8 = 32;
     super::set_config(client, GROUP, "share", "share.auto.offset.reset", "earliest");
     assert_eq!(join_share_group(client), topic_id);
@@ -291,7 +291,7 @@ fn check_share_group(client: &mut Client) {
 }
 
 /// Checks that the member gets only the records that [`fill_share_group`] has left.
-pub fn check_unacknowledged(client: &mut Client, topic_id: Uuid) {
+pub(super) fn check_unacknowledged(client: &mut Client, topic_id: Uuid) {
     let mut acquired = acquire(client, topic_id, 0);
     if !acquired.contains(&4) {
         // A fetch may stop at an acknowledged record, so a second one is needed.

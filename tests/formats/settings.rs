@@ -37,7 +37,7 @@ fn as_older_kafka(home: &Path) -> Options {
     options
 }
 
-pub fn fill(binary: &str, home: &Path) -> Released {
+pub(super) fn fill(binary: &str, home: &Path) -> Released {
     let node = Released::of(binary, home, as_older_kafka(home));
     let client = &mut Client::connect(node.address);
     create(client, "old", 1, &[&OF_OLDER_KAFKA[..], &[KEPT]].concat());

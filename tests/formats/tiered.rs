@@ -17,7 +17,7 @@ const EARLIEST_LOCAL: i64 = -4;
 const CONFIGS: [(&str, &str); 4] =
     [KEPT, ("remote.storage.enable", "true"), ("internal.segment.bytes", "100"), ("local.retention.bytes", "0")];
 
-pub fn settings(home: &Path) -> Vec<String> {
+pub(super) fn settings(home: &Path) -> Vec<String> {
     let store = format!("rsm.config.storage.url=file://{}/store", home.display());
     let all = [
         &store,
@@ -49,7 +49,7 @@ fn objects(home: &Path, topic: &str) -> usize {
 }
 
 /// Stores everything that [`check`] looks for.
-pub fn fill(home: &Path, address: SocketAddr) {
+pub(super) fn fill(home: &Path, address: SocketAddr) {
     let client = &mut Client::connect(address);
     for topic in ["tiered", "gone", "t"] {
         create(client, topic, 1, &CONFIGS);
@@ -73,7 +73,7 @@ pub fn fill(home: &Path, address: SocketAddr) {
 }
 
 /// Checks that everything of [`fill`] is there, and that tiering continues. `round` counts the earlier calls.
-pub fn check(home: &Path, address: SocketAddr, round: i32) {
+pub(super) fn check(home: &Path, address: SocketAddr, round: i32) {
     let client = &mut Client::connect(address);
     let end = RECORDS + i64::from(round);
     assert_eq!(offset(client, "tiered", EARLIEST_LOCAL), end);

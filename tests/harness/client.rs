@@ -8,7 +8,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 /// A connection to a broker.
-pub struct Client {
+pub(crate) struct Client {
     stream: TcpStream,
     correlation_id: i32,
     pub id: &'static str,
@@ -23,32 +23,32 @@ impl Clone for Client {
 
 impl Client {
     /// Connects to a broker. Reads time out after 120 s, so that a test never hangs.
-    pub fn connect(addr: SocketAddr) -> Client {
+    pub(crate) fn connect(addr: SocketAddr) -> Client {
         Client::on(TcpStream::connect(addr).expect("the broker listens"))
     }
 
     /// Wraps an existing connection.
-    pub fn on(stream: TcpStream) -> Client {
+    pub(crate) fn on(stream: TcpStream) -> Client {
         stream.set_nodelay(true).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
         Client { stream, correlation_id: 0, id: "test" }
     }
 
     /// Sends `request` in `version` and decodes the response, checking that every byte of it is used.
-    pub fn call<R: Request>(&mut self, request: &R, version: i16) -> R::Response {
+    pub(crate) fn call<R: Request>(&mut self, request: &R, version: i16) -> R::Response {
         self.send(request, version);
         self.receive::<R>(version)
     }
 
     /// Sends without waiting.
-    pub fn send<R: Request>(&mut self, request: &R, version: i16) {
+    pub(crate) fn send<R: Request>(&mut self, request: &R, version: i16) {
         let mut body = BytesMut::new();
         request.encode(&mut body, version).unwrap_or_else(|e| panic!("v{version}: {e}"));
         self.send_body(R::KEY, version, &body);
     }
 
     /// Sends an encoded body after a valid header; returns the correlation id.
-    pub fn send_body(&mut self, key: i16, version: i16, body: &[u8]) -> i32 {
+    pub(crate) fn send_body(&mut self, key: i16, version: i16, body: &[u8]) -> i32 {
         self.correlation_id += 1;
         let frame = frame_of(self.id, key, version, self.correlation_id, body);
         self.stream.write_all(&frame).unwrap();
@@ -56,13 +56,13 @@ impl Client {
     }
 
     /// Sends these bytes as a frame, adding the size prefix.
-    pub fn send_frame(&mut self, frame: &[u8]) {
+    pub(crate) fn send_frame(&mut self, frame: &[u8]) {
         self.stream.write_all(&(frame.len() as i32).to_be_bytes()).unwrap();
         self.stream.write_all(frame).unwrap();
     }
 
     /// Receives the response to the latest request.
-    pub fn receive<R: Request>(&mut self, version: i16) -> R::Response {
+    pub(crate) fn receive<R: Request>(&mut self, version: i16) -> R::Response {
         let mut frame = self.receive_frame().unwrap_or_else(|e| panic!("API {} v{version}: no response: {e}", R::KEY));
         let header = ResponseHeader::decode(&mut frame, R::Response::header_version(version)).unwrap();
         assert!(header.correlation_id <= self.correlation_id);
@@ -72,7 +72,7 @@ impl Client {
     }
 
     /// Reads one frame and returns it without the size prefix. Fails if the connection is closed.
-    pub fn receive_frame(&mut self) -> io::Result<Bytes> {
+    pub(crate) fn receive_frame(&mut self) -> io::Result<Bytes> {
         let mut size = [0; 4];
         self.stream.read_exact(&mut size)?;
         let mut frame = vec![0; u32::from_be_bytes(size) as usize];
@@ -81,18 +81,18 @@ impl Client {
     }
 
     /// Returns the socket, for writing malformed data.
-    pub fn stream(&mut self) -> &mut TcpStream {
+    pub(crate) fn stream(&mut self) -> &mut TcpStream {
         &mut self.stream
     }
 
     /// Whether the broker closes the connection instead of answering.
-    pub fn is_closed(&mut self) -> bool {
+    pub(crate) fn is_closed(&mut self) -> bool {
         self.receive_frame().is_err()
     }
 }
 
 /// Builds a complete request frame, including the size prefix.
-pub fn frame(key: i16, version: i16, correlation_id: i32, body: &[u8]) -> Bytes {
+pub(crate) fn frame(key: i16, version: i16, correlation_id: i32, body: &[u8]) -> Bytes {
     frame_of("test", key, version, correlation_id, body)
 }
 

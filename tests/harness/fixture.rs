@@ -29,7 +29,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 const ALWAYS: &[&str] = &["offsets.topic.num.partitions=2", "group.initial.rebalance.delay.ms=0"];
 
 /// A `max_wait_ms` that no test outlasts. If the fetch waits that long, the client's read timeout fails the test.
-pub const ENDLESS_WAIT_MS: i32 = 3_600_000;
+pub(crate) const ENDLESS_WAIT_MS: i32 = 3_600_000;
 
 /// A combined node that forms a quorum of one.
 const COMBINED: &str = "process.roles=broker,controller
@@ -47,7 +47,7 @@ share.coordinator.state.topic.min.isr=1
 ";
 
 /// A broker that serves, stopped when dropped.
-pub struct Broker {
+pub(crate) struct Broker {
     node: Option<RunningNode>,
     pub address: SocketAddr,
     /// The address of the controller listener, if known.
@@ -57,12 +57,12 @@ pub struct Broker {
 
 impl Broker {
     /// Starts a broker with default settings.
-    pub fn start() -> Broker {
+    pub(crate) fn start() -> Broker {
         Broker::with(&[])
     }
 
     /// Starts an ephemeral broker with `key=value` settings.
-    pub fn with(settings: &[&str]) -> Broker {
+    pub(crate) fn with(settings: &[&str]) -> Broker {
         let dir = tempfile::tempdir().unwrap();
         let mut broker = Broker::on(dir.path(), settings);
         broker._dir = Some(dir);
@@ -70,12 +70,12 @@ impl Broker {
     }
 
     /// Starts a broker that keeps its data in `dir`.
-    pub fn on(dir: &Path, settings: &[&str]) -> Broker {
+    pub(crate) fn on(dir: &Path, settings: &[&str]) -> Broker {
         Broker::of(Broker::options(dir, settings))
     }
 
     /// Starts a node with these options, and with [`raise_waits`].
-    pub fn of(mut options: Options) -> Broker {
+    pub(crate) fn of(mut options: Options) -> Broker {
         raise_waits(&mut options);
         let node = ottla_broker::boot::start(options).unwrap();
         let controller = node.addresses_of("CONTROLLER").first().copied();
@@ -85,7 +85,7 @@ impl Broker {
 
     /// Options of a node whose data is in `dir`: a properties file for a combined node, and `settings` on the command
     /// line. Unless it has data, `CLUSTER_ID` lets it format itself.
-    pub fn options(dir: &Path, settings: &[&str]) -> Options {
+    pub(crate) fn options(dir: &Path, settings: &[&str]) -> Options {
         let file = dir.join("server.properties");
         let data = dir.join("data");
         let own = format!("log.dirs={}\n{COMBINED}", data.display());
@@ -101,25 +101,25 @@ impl Broker {
     }
 
     /// Returns the running node.
-    pub fn node(&self) -> Option<&RunningNode> {
+    pub(crate) fn node(&self) -> Option<&RunningNode> {
         self.node.as_ref()
     }
 
-    pub fn connect(&self) -> Client {
+    pub(crate) fn connect(&self) -> Client {
         Client::connect(self.address)
     }
 
     /// Returns the address of the controller listener. Panics if the node has none.
-    pub fn controller_address(&self) -> SocketAddr {
+    pub(crate) fn controller_address(&self) -> SocketAddr {
         self.controller.expect("a controller's listener")
     }
 
-    pub fn connect_to_controller(&self) -> Client {
+    pub(crate) fn connect_to_controller(&self) -> Client {
         Client::connect(self.controller_address())
     }
 
     /// Stops cleanly.
-    pub fn stop(mut self) {
+    pub(crate) fn stop(mut self) {
         self.end();
     }
 
@@ -138,19 +138,19 @@ impl Drop for Broker {
 
 /// Raises a node's internal timeouts, so that a stalled test machine causes no retriable errors. They stay below the 30
 /// s after which the admin listener closes a connection.
-pub fn raise_waits(options: &mut Options) {
+pub(crate) fn raise_waits(options: &mut Options) {
     options.environment.push((WAIT_MS_MIN_VARIABLE.to_owned(), "25000".to_owned()));
 }
 
 /// Keeps the default internal timeouts, for a test in which one must expire. It overrides [`raise_waits`], because the
 /// first entry of a variable counts.
-pub fn keep_default_waits(options: &mut Options) {
+pub(crate) fn keep_default_waits(options: &mut Options) {
     options.environment.insert(0, (WAIT_MS_MIN_VARIABLE.to_owned(), "0".to_owned()));
 }
 
 /// Runs `body` in a child process with its own temporary and state directories, so that it may change process-wide
 /// state. `test` is the full name of the calling test, which the child runs again.
-pub fn in_own_process(test: &str, body: impl FnOnce()) {
+pub(crate) fn in_own_process(test: &str, body: impl FnOnce()) {
     const IS_CHILD: &str = "OTTLA_TEST_IS_CHILD";
     if std::env::var_os(IS_CHILD).is_some() {
         return body();
@@ -165,12 +165,12 @@ pub fn in_own_process(test: &str, body: impl FnOnce()) {
 }
 
 /// Waits for a condition; fails after two minutes.
-pub fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
+pub(crate) fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
     wait_for_ok(what, || condition().then_some(()).ok_or_else(String::new));
 }
 
 /// Like [`wait_for`], but a timeout also prints the last error of `check`.
-pub fn wait_for_ok(what: &str, mut check: impl FnMut() -> Result<(), String>) {
+pub(crate) fn wait_for_ok(what: &str, mut check: impl FnMut() -> Result<(), String>) {
     let deadline = Instant::now() + Duration::from_secs(120);
     while let Err(last) = check() {
         assert!(Instant::now() < deadline, "timed out waiting for: {what}\n{last}");
@@ -182,7 +182,7 @@ pub fn wait_for_ok(what: &str, mut check: impl FnMut() -> Result<(), String>) {
 ///
 /// The socket that holds the port does not listen. So connections are refused, the system gives the port to nobody who
 /// asks for any port, and a node can bind it as often as it likes, because it sets `SO_REUSEADDR` too.
-pub fn reserved_address() -> SocketAddr {
+pub(crate) fn reserved_address() -> SocketAddr {
     // On macOS two sockets share a port only if their addresses differ.
     let host = if cfg!(target_vendor = "apple") { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
@@ -194,35 +194,35 @@ pub fn reserved_address() -> SocketAddr {
 }
 
 /// Reserves `N` ports with [`reserved_address`].
-pub fn reserved_ports<const N: usize>() -> [u16; N] {
+pub(crate) fn reserved_ports<const N: usize>() -> [u16; N] {
     [(); N].map(|()| reserved_address().port())
 }
 
 /// A name that no other test uses.
-pub fn unique(prefix: &str) -> String {
+pub(crate) fn unique(prefix: &str) -> String {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     format!("{prefix}-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
-pub fn now_ms() -> i64 {
+pub(crate) fn now_ms() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as i64
 }
 
-pub fn s(text: &str) -> StrBytes {
+pub(crate) fn s(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-pub fn name(text: &str) -> TopicName {
+pub(crate) fn name(text: &str) -> TopicName {
     TopicName(s(text))
 }
 
-pub fn group(text: &str) -> GroupId {
+pub(crate) fn group(text: &str) -> GroupId {
     GroupId(s(text))
 }
 
 /// Copies the files of a running node with no pending requests, to simulate what a killed process leaves. The copy is
 /// repeated if a file changed meanwhile, because no crash could produce such a state.
-pub fn crashed_copy(dir: &Path) -> tempfile::TempDir {
+pub(crate) fn crashed_copy(dir: &Path) -> tempfile::TempDir {
     let from = data(dir, "");
     let mut made = None;
     wait_for("a moment in which no file changes", || {
@@ -270,7 +270,7 @@ fn copy_dir(from: &Path, to: &Path) -> std::io::Result<()> {
 }
 
 /// What a member of a consumer group sends as its metadata: a version 0 subscription.
-pub fn subscription(topics: &[&str]) -> Bytes {
+pub(crate) fn subscription(topics: &[&str]) -> Bytes {
     let mut out = BytesMut::new();
     out.put_i16(0);
     out.put_i32(topics.len() as i32);
@@ -283,16 +283,16 @@ pub fn subscription(topics: &[&str]) -> Bytes {
 }
 
 /// A path of a partition's file or directory, below [`Broker::on`]'s `dir`.
-pub fn data(dir: &Path, file: &str) -> PathBuf {
+pub(crate) fn data(dir: &Path, file: &str) -> PathBuf {
     dir.join("data").join(file)
 }
 
 /// A batch of records with these values, timestamps now, no keys.
-pub fn batch(values: &[&str]) -> Bytes {
+pub(crate) fn batch(values: &[&str]) -> Bytes {
     batch_at(now_ms(), values)
 }
 
-pub fn batch_at(timestamp: i64, values: &[&str]) -> Bytes {
+pub(crate) fn batch_at(timestamp: i64, values: &[&str]) -> Bytes {
     build(|b| {
         for value in values {
             b.append_kv(timestamp, None, Some(value.as_bytes()));
@@ -301,14 +301,14 @@ pub fn batch_at(timestamp: i64, values: &[&str]) -> Bytes {
 }
 
 /// A batch with a key and a value.
-pub fn keyed(key: &str, value: &str) -> Bytes {
+pub(crate) fn keyed(key: &str, value: &str) -> Bytes {
     build(|b| {
         b.append_kv(now_ms(), Some(key.as_bytes()), Some(value.as_bytes()));
     })
 }
 
 /// `count` records of an idempotent producer.
-pub fn sequenced(producer: i64, epoch: i16, sequence: i32, count: usize) -> Bytes {
+pub(crate) fn sequenced(producer: i64, epoch: i16, sequence: i32, count: usize) -> Bytes {
     build(|b| {
         b.producer(producer, epoch, sequence);
         for i in 0..count {
@@ -318,14 +318,14 @@ pub fn sequenced(producer: i64, epoch: i16, sequence: i32, count: usize) -> Byte
     })
 }
 
-pub fn build(f: impl FnOnce(&mut BatchBuilder)) -> Bytes {
+pub(crate) fn build(f: impl FnOnce(&mut BatchBuilder)) -> Bytes {
     let mut builder = BatchBuilder::new(0);
     f(&mut builder);
     builder.build().unwrap()
 }
 
 /// (offset, value) of each record in a fetched slice of log.
-pub fn values(bytes: &[u8]) -> Vec<(i64, String)> {
+pub(crate) fn values(bytes: &[u8]) -> Vec<(i64, String)> {
     let mut out = Vec::new();
     for item in stored_batches(bytes) {
         let (_, range) = item.unwrap();
@@ -340,7 +340,7 @@ pub fn values(bytes: &[u8]) -> Vec<(i64, String)> {
 }
 
 /// Builds a CreateTopics request for one topic.
-pub fn create_request(topic: &str, partitions: i32, configs: &[(&str, &str)]) -> CreateTopicsRequest {
+pub(crate) fn create_request(topic: &str, partitions: i32, configs: &[(&str, &str)]) -> CreateTopicsRequest {
     let configs =
         configs.iter().map(|(k, v)| CreatableTopicConfig::default().with_name(s(k)).with_value(Some(s(v)))).collect();
     let topic = CreatableTopic::default()
@@ -352,35 +352,35 @@ pub fn create_request(topic: &str, partitions: i32, configs: &[(&str, &str)]) ->
 }
 
 /// Creates a topic and returns its id.
-pub fn create(client: &mut Client, topic: &str, partitions: i32, configs: &[(&str, &str)]) -> Uuid {
+pub(crate) fn create(client: &mut Client, topic: &str, partitions: i32, configs: &[(&str, &str)]) -> Uuid {
     let response = client.call(&create_request(topic, partitions, configs), 7);
     assert_eq!(response.topics[0].error_code, 0, "{:?}", response.topics[0].error_message);
     response.topics[0].topic_id
 }
 
-pub fn delete(client: &mut Client, topic: &str) {
+pub(crate) fn delete(client: &mut Client, topic: &str) {
     let request = DeleteTopicsRequest::default().with_topic_names(vec![name(topic)]).with_timeout_ms(10_000);
     assert_eq!(client.call(&request, 5).responses[0].error_code, 0);
 }
 
-pub fn produce_request(topic: &str, partition: i32, records: Bytes, acks: i16) -> ProduceRequest {
+pub(crate) fn produce_request(topic: &str, partition: i32, records: Bytes, acks: i16) -> ProduceRequest {
     let partition = PartitionProduceData::default().with_index(partition).with_records(Some(records));
     let topic = TopicProduceData::default().with_name(name(topic)).with_partition_data(vec![partition]);
     ProduceRequest::default().with_acks(acks).with_timeout_ms(10_000).with_topic_data(vec![topic])
 }
 
 /// Produces to partition 0 with acks=all.
-pub fn produce(client: &mut Client, topic: &str, records: Bytes) -> PartitionProduceResponse {
+pub(crate) fn produce(client: &mut Client, topic: &str, records: Bytes) -> PartitionProduceResponse {
     produce_to(client, topic, 0, records)
 }
 
-pub fn produce_to(client: &mut Client, topic: &str, partition: i32, records: Bytes) -> PartitionProduceResponse {
+pub(crate) fn produce_to(client: &mut Client, topic: &str, partition: i32, records: Bytes) -> PartitionProduceResponse {
     let mut response = client.call(&produce_request(topic, partition, records, -1), 12);
     response.responses.remove(0).partition_responses.remove(0)
 }
 
 /// A sessionless fetch that does not wait, from (topic, partition, offset) triples.
-pub fn fetch_request(partitions: &[(&str, i32, i64)]) -> FetchRequest {
+pub(crate) fn fetch_request(partitions: &[(&str, i32, i64)]) -> FetchRequest {
     let mut topics: Vec<FetchTopic> = Vec::new();
     for (topic, index, offset) in partitions {
         let partition = FetchPartition::default()
@@ -401,20 +401,20 @@ pub fn fetch_request(partitions: &[(&str, i32, i64)]) -> FetchRequest {
 }
 
 /// Fetches partition 0 from `offset` without waiting.
-pub fn fetch(client: &mut Client, topic: &str, offset: i64) -> fetch_response::PartitionData {
+pub(crate) fn fetch(client: &mut Client, topic: &str, offset: i64) -> fetch_response::PartitionData {
     let mut response = client.call(&fetch_request(&[(topic, 0, offset)]), 12);
     assert_eq!(response.error_code, 0);
     response.responses.remove(0).partitions.remove(0)
 }
 
 /// The records from `offset` on.
-pub fn read(client: &mut Client, topic: &str, offset: i64) -> Vec<(i64, String)> {
+pub(crate) fn read(client: &mut Client, topic: &str, offset: i64) -> Vec<(i64, String)> {
     let partition = fetch(client, topic, offset);
     assert_eq!(partition.error_code, 0);
     values(&partition.records.unwrap())
 }
 
-pub fn list_offsets_request(topic: &str, asked: &[(i32, i64)]) -> ListOffsetsRequest {
+pub(crate) fn list_offsets_request(topic: &str, asked: &[(i32, i64)]) -> ListOffsetsRequest {
     let partitions = asked
         .iter()
         .map(|(index, timestamp)| ListOffsetsPartition {
@@ -431,7 +431,7 @@ pub fn list_offsets_request(topic: &str, asked: &[(i32, i64)]) -> ListOffsetsReq
 }
 
 /// Looks (partition, timestamp) pairs up, in the newest version.
-pub fn list_offsets(
+pub(crate) fn list_offsets(
     client: &mut Client,
     topic: &str,
     asked: &[(i32, i64)],
@@ -440,13 +440,13 @@ pub fn list_offsets(
 }
 
 /// Returns the latest offset of partition 0.
-pub fn end_offset(client: &mut Client, topic: &str) -> i64 {
+pub(crate) fn end_offset(client: &mut Client, topic: &str) -> i64 {
     list_offsets(client, topic, &[(0, -1)])[0].offset
 }
 
 /// Waits until the coordinator of `group_id` serves. A node without [`raise_waits`] returns a retriable error if
 /// creating the offsets topic takes seconds.
-pub fn find_coordinator(client: &mut Client, group_id: &str) {
+pub(crate) fn find_coordinator(client: &mut Client, group_id: &str) {
     const COORDINATOR_NOT_AVAILABLE: i16 = 15;
     let request = FindCoordinatorRequest::default().with_key(s(group_id));
     let mut code = 0;
@@ -458,7 +458,7 @@ pub fn find_coordinator(client: &mut Client, group_id: &str) {
 }
 
 /// A fresh producer id and its epoch.
-pub fn producer_id(client: &mut Client) -> (i64, i16) {
+pub(crate) fn producer_id(client: &mut Client) -> (i64, i16) {
     let request = InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
     let response = client.call(&request, 5);
     assert_eq!(response.error_code, 0);

@@ -122,7 +122,7 @@ fn recorded_batches_get_apache_kafkas_codes_and_the_logs_stay_readable() {
 }
 
 /// Wraps a payload in a batch with a valid length and checksum.
-pub fn around(codec: i16, count: i32, payload: &[u8]) -> Bytes {
+pub(super) fn around(codec: i16, count: i32, payload: &[u8]) -> Bytes {
     edited(&batch(&["v"]), |bytes| {
         bytes.truncate(RECORD_BATCH_OVERHEAD);
         bytes.extend_from_slice(payload);
@@ -155,7 +155,7 @@ fn compressed(codec: Compression, payload: &[u8]) -> Vec<u8> {
     out
 }
 
-pub fn varint(n: i64, out: &mut Vec<u8>) {
+pub(super) fn varint(n: i64, out: &mut Vec<u8>) {
     let mut raw = ((n << 1) ^ (n >> 63)) as u64;
     while raw >= 0x80 {
         out.push(raw as u8 | 0x80);
@@ -345,7 +345,7 @@ fn compressed_garbage_and_truncated_streams_are_rejected() {
 }
 
 /// A zstd frame that announces a window of `1 << window_log` bytes and repeats a byte `blocks` x 128 KiB times.
-pub fn zstd_bomb(window_log: u8, start: &[u8], blocks: usize) -> Vec<u8> {
+pub(super) fn zstd_bomb(window_log: u8, start: &[u8], blocks: usize) -> Vec<u8> {
     let mut out = vec![0x28, 0xb5, 0x2f, 0xfd, 0, (window_log - 10) << 3];
     let mut block = |last: bool, kind: u32, size: u32, content: &[u8]| {
         out.extend_from_slice(&(u32::from(last) | kind << 1 | size << 3).to_le_bytes()[..3]);

@@ -21,7 +21,7 @@ const PEAK_MAX_KIB: u64 = 36 * 1024;
 const SETTINGS: &str = "OTTLA_HOSTILE_NODE";
 
 /// A running node.
-pub struct Node {
+pub(super) struct Node {
     process: Child,
     pub address: SocketAddr,
     /// The limit on its peak resident memory, in KiB.
@@ -31,11 +31,11 @@ pub struct Node {
 
 impl Node {
     /// Starts a node with the small limits and `settings`.
-    pub fn start(settings: &[&str]) -> Node {
+    pub(super) fn start(settings: &[&str]) -> Node {
         Node::start_with_env(settings, &[])
     }
 
-    pub fn start_with_env(settings: &[&str], env: &[(&str, &str)]) -> Node {
+    pub(super) fn start_with_env(settings: &[&str], env: &[(&str, &str)]) -> Node {
         let dir = tempfile::tempdir().unwrap();
         let ready = dir.path().join("ready");
         let mut all = vec![format!("log.dirs={}", dir.path().join("data").display())];
@@ -81,25 +81,25 @@ impl Node {
     }
 
     /// Returns the node's log directory.
-    pub fn data(&self) -> PathBuf {
+    pub(super) fn data(&self) -> PathBuf {
         self.dir.path().join("data")
     }
 
     /// Peak resident memory so far, in KiB. Only Linux reports that for another process. The pages of the binary are
     /// left out: they are tens of megabytes in a build for tests, and depend on how the page cache holds the file.
-    pub fn peak_kib(&self) -> Option<u64> {
+    pub(super) fn peak_kib(&self) -> Option<u64> {
         cfg!(target_os = "linux").then(|| self.status("VmHWM:").saturating_sub(self.status("RssFile:")))
     }
 
     /// Returns a figure of the process that Linux reports, in KiB.
-    pub fn status(&self, key: &str) -> u64 {
+    pub(super) fn status(&self, key: &str) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.process.id())).unwrap();
         let line = status.lines().find(|line| line.starts_with(key)).expect("a line of /proc/PID/status");
         line.split_whitespace().nth(1).unwrap().parse().unwrap()
     }
 
     /// Checks that the node still serves requests, has not panicked, and has stayed within its memory limit.
-    pub fn check(&mut self, after: &str) {
+    pub(super) fn check(&mut self, after: &str) {
         assert!(self.is_alive(), "the node died after {after}:\n{}", self.output());
         super::probe(self.address);
         let output = self.output();
@@ -111,7 +111,7 @@ impl Node {
     }
 
     /// Stops it cleanly.
-    pub fn stop(mut self) {
+    pub(super) fn stop(mut self) {
         self.check("everything");
         let pid = self.process.id().to_string();
         assert!(Command::new("kill").args(["-TERM", &pid]).status().unwrap().success());

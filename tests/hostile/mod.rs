@@ -19,7 +19,7 @@ mod handshakes;
 mod lengths;
 mod limits;
 mod memory;
-pub mod samples;
+pub(crate) mod samples;
 mod work;
 
 use crate::harness::client::frame;

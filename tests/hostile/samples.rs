@@ -5,7 +5,7 @@ use ottla_base::rng::Rng;
 use ottla_protocol::audit::{AuditError, LengthField, LengthKind, body_length, length_fields};
 
 /// A body with filled arrays, texts and tagged fields.
-pub fn sample(key: i16, version: i16, seed: u64) -> Vec<u8> {
+pub(crate) fn sample(key: i16, version: i16, seed: u64) -> Vec<u8> {
     let mut rng = Rng::from_seed(seed ^ (key as u64) << 32 ^ (version as u64) << 16);
     let mut body = Vec::new();
     complete(key, version, &mut body);
@@ -40,7 +40,7 @@ pub fn sample(key: i16, version: i16, seed: u64) -> Vec<u8> {
 
 /// Splits the shortest valid body at each array. Returns the bytes before the array, its length field, one minimal
 /// element, and the bytes after the array.
-pub fn arrays(key: i16, version: i16) -> Vec<(Vec<u8>, LengthField, Vec<u8>, Vec<u8>)> {
+pub(crate) fn arrays(key: i16, version: i16) -> Vec<(Vec<u8>, LengthField, Vec<u8>, Vec<u8>)> {
     let mut body = Vec::new();
     complete(key, version, &mut body);
     let mut out = Vec::new();

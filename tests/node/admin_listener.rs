@@ -11,7 +11,7 @@ fn options(admin: &str) -> Options {
 }
 
 /// Returns the complete response, or nothing if the port is closed.
-pub fn send(address: SocketAddr, request: &str) -> String {
+pub(crate) fn send(address: SocketAddr, request: &str) -> String {
     let mut response = String::new();
     if let Ok(mut stream) = TcpStream::connect(address) {
         let _ = stream.write_all(request.as_bytes()).and_then(|()| stream.read_to_string(&mut response));
@@ -19,11 +19,11 @@ pub fn send(address: SocketAddr, request: &str) -> String {
     response
 }
 
-pub fn get(address: SocketAddr, path: &str) -> String {
+pub(crate) fn get(address: SocketAddr, path: &str) -> String {
     send(address, &format!("GET {path} HTTP/1.1\r\nHost: h\r\n\r\n"))
 }
 
-pub fn assert_shown(address: SocketAddr, line: &str) {
+pub(crate) fn assert_shown(address: SocketAddr, line: &str) {
     let page = get(address, "/metrics");
     assert!(page.lines().any(|it| it == line), "no {line} in {page}");
 }

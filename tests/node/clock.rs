@@ -8,12 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const HOUR: Duration = Duration::from_secs(3600);
-pub const NEVER_IDLE: &str = "connections.max.idle.ms=-1";
+pub(crate) const NEVER_IDLE: &str = "connections.max.idle.ms=-1";
 /// With the default timeout, two advances between two heartbeats fence the broker. Its coordinators then load again,
 /// which restarts their timers.
-pub const NEVER_FENCED: &str = "broker.session.timeout.ms=2000000000";
+pub(crate) const NEVER_FENCED: &str = "broker.session.timeout.ms=2000000000";
 
-pub fn with_clock(settings: &[&str], test: impl FnOnce(&Broker, &MovableClock)) {
+pub(crate) fn with_clock(settings: &[&str], test: impl FnOnce(&Broker, &MovableClock)) {
     let (dir, clock) = (tempfile::tempdir().unwrap(), Arc::new(MovableClock::default()));
     let options = Broker::options(dir.path(), &[&[NEVER_FENCED], settings].concat());
     let broker = Broker::of(Options { clock: Some(Arc::clone(&clock)), ..options });
@@ -22,7 +22,7 @@ pub fn with_clock(settings: &[&str], test: impl FnOnce(&Broker, &MovableClock)) 
 
 /// Advances the clock until the node sends something or closes the connection. One step may not suffice, because the
 /// node may read its clock only afterwards.
-pub fn advance_until_heard(clock: &MovableClock, client: &mut crate::harness::client::Client) {
+pub(crate) fn advance_until_heard(clock: &MovableClock, client: &mut crate::harness::client::Client) {
     client.stream().set_nonblocking(true).unwrap();
     wait_for("a response or a disconnect", || {
         clock.advance(HOUR);

@@ -17,7 +17,7 @@ const SUBTRACT: i8 = 3;
 
 const MALFORMED: &str = "This most likely occurs because of a request being malformed by the client library or the message was sent to an incompatible broker. See the broker logs for more details.";
 
-pub fn describe(client: &mut Client, kind: i8, name: &str, keys: Option<&[&str]>) -> DescribeConfigsResult {
+pub(crate) fn describe(client: &mut Client, kind: i8, name: &str, keys: Option<&[&str]>) -> DescribeConfigsResult {
     let resource = DescribeConfigsResource::default()
         .with_resource_type(kind)
         .with_resource_name(s(name))
@@ -38,7 +38,7 @@ fn value(client: &mut Client, topic: &str, key: &str) -> (String, i8) {
     (entry.value.unwrap().to_string(), entry.config_source)
 }
 
-pub fn alter_request(kind: i8, name: &str, changes: &[(&str, i8, Option<&str>)]) -> IncrementalAlterConfigsRequest {
+pub(crate) fn alter_request(kind: i8, name: &str, changes: &[(&str, i8, Option<&str>)]) -> IncrementalAlterConfigsRequest {
     let configs = changes.iter().map(|(key, op, value)| {
         AlterableConfig::default().with_name(s(key)).with_config_operation(*op).with_value(value.map(s))
     });
@@ -50,7 +50,7 @@ pub fn alter_request(kind: i8, name: &str, changes: &[(&str, i8, Option<&str>)])
 }
 
 /// Alters settings of a topic: (key, 0 to set it or 1 to delete it, value).
-pub fn alter(client: &mut Client, topic: &str, changes: &[(&str, i8, Option<&str>)]) -> (i16, String) {
+pub(crate) fn alter(client: &mut Client, topic: &str, changes: &[(&str, i8, Option<&str>)]) -> (i16, String) {
     let result = client.call(&alter_request(TOPIC, topic, changes), 1).responses.remove(0);
     (result.error_code, result.error_message.map(|m| m.to_string()).unwrap_or_default())
 }

@@ -32,13 +32,13 @@ fn connect(broker: &Broker) -> (Client, Uuid) {
     (client, topic_id)
 }
 
-pub fn beat(group_id: &str, member: &str, epoch: i32) -> ConsumerGroupHeartbeatRequest {
+pub(crate) fn beat(group_id: &str, member: &str, epoch: i32) -> ConsumerGroupHeartbeatRequest {
     let request = ConsumerGroupHeartbeatRequest::default().with_group_id(group(group_id));
     request.with_member_id(s(member)).with_member_epoch(epoch)
 }
 
 /// Builds the heartbeat with which a member joins. Its rebalance timeout is two hours.
-pub fn joining(group_id: &str, member: &str) -> ConsumerGroupHeartbeatRequest {
+pub(crate) fn joining(group_id: &str, member: &str) -> ConsumerGroupHeartbeatRequest {
     beat(group_id, member, 0)
         .with_rebalance_timeout_ms(7_200_000)
         .with_subscribed_topic_names(Some(vec![name("t")]))
@@ -46,7 +46,7 @@ pub fn joining(group_id: &str, member: &str) -> ConsumerGroupHeartbeatRequest {
 }
 
 /// Sends a heartbeat. Returns the member epoch, and the assigned partitions if the response includes them.
-pub fn standing(client: &mut Client, request: &ConsumerGroupHeartbeatRequest) -> (i32, Option<Vec<i32>>) {
+pub(crate) fn standing(client: &mut Client, request: &ConsumerGroupHeartbeatRequest) -> (i32, Option<Vec<i32>>) {
     let response = client.call(request, 1);
     assert_eq!(response.error_code, 0, "{response:?}");
     let partitions = response.assignment.map(|it| it.topic_partitions.into_iter().flat_map(|it| it.partitions));

@@ -199,14 +199,14 @@ impl Storage for Faulty {
 }
 
 /// A node with its metadata in one directory and its logs in two others.
-pub struct World {
+pub(crate) struct World {
     dir: tempfile::TempDir,
     disk: Faulty,
     node: Option<RunningNode>,
 }
 
 impl World {
-    pub fn new() -> World {
+    pub(crate) fn new() -> World {
         World::with(&[])
     }
 
@@ -235,7 +235,7 @@ impl World {
     }
 
     /// Calls `begin`, which must write to partition 0 of `topic`, and blocks that write while `meanwhile` runs.
-    pub fn hold_write(&self, topic: &str, begin: impl FnOnce(), meanwhile: impl FnOnce()) {
+    pub(crate) fn hold_write(&self, topic: &str, begin: impl FnOnce(), meanwhile: impl FnOnce()) {
         let log = self.place(topic, 0).1;
         self.disk.break_below(&log, Fault::Held);
         begin();
@@ -244,7 +244,7 @@ impl World {
         self.disk.repair();
     }
 
-    pub fn connect(&self) -> Client {
+    pub(crate) fn connect(&self) -> Client {
         Client::connect(self.node.as_ref().unwrap().address().unwrap())
     }
 

@@ -43,7 +43,7 @@ fn set(client: &mut Client, kind: i8, name: &str, key: &str, value: &str) {
     assert_eq!(alter(client, kind, name, &[(key, SET, Some(value))]), (0, String::new()), "{key}={value}");
 }
 
-pub fn set_for_all_brokers(client: &mut Client, key: &str, value: &str) {
+pub(crate) fn set_for_all_brokers(client: &mut Client, key: &str, value: &str) {
     set(client, BROKER, "", key, value);
 }
 

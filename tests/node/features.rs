@@ -32,7 +32,7 @@ fn request(updates: &[(&str, i16, i8)]) -> UpdateFeaturesRequest {
     UpdateFeaturesRequest::default().with_timeout_ms(60_000).with_feature_updates(updates.iter().map(update).collect())
 }
 
-pub fn update(client: &mut Client, updates: &[(&str, i16, i8)]) -> (i16, Option<String>) {
+pub(crate) fn update(client: &mut Client, updates: &[(&str, i16, i8)]) -> (i16, Option<String>) {
     let response = client.call(&request(updates), 2);
     (response.error_code, response.error_message.map(|text| text.to_string()))
 }

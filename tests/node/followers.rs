@@ -30,7 +30,7 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 /// Broker 2: it is registered and alive, and fetches when it is told to.
-pub struct Follower {
+pub(crate) struct Follower {
     pub client: Client,
     /// Connections to it succeed and then wait, because a broker that refuses connections is considered dead.
     pub listener: TcpListener,
@@ -38,7 +38,7 @@ pub struct Follower {
 
 impl Follower {
     /// Registers the follower with a leader that has a long broker session timeout.
-    pub fn join(leader: &Broker) -> Follower {
+    pub(crate) fn join(leader: &Broker) -> Follower {
         Follower::join_from(leader, None, "PLAINTEXT")
     }
 
@@ -87,7 +87,7 @@ impl Follower {
     }
 }
 
-pub fn leader() -> Broker {
+pub(crate) fn leader() -> Broker {
     Broker::with(&["broker.session.timeout.ms=600000"])
 }
 
@@ -96,7 +96,7 @@ fn replicated(client: &mut Client, topic: &str, partitions: i32) {
     replicated_on(client, topic, partitions, [1, 2]);
 }
 
-pub fn replicated_on(client: &mut Client, topic: &str, partitions: i32, brokers: [i32; 2]) {
+pub(crate) fn replicated_on(client: &mut Client, topic: &str, partitions: i32, brokers: [i32; 2]) {
     let assignments = (0..partitions).map(|index| {
         let replicas = brokers.map(BrokerId).to_vec();
         CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(replicas)
@@ -143,14 +143,14 @@ fn a_change_of_the_fetcher_count_applies_immediately() {
 }
 
 /// A fetch request that the scripted broker 2 has received as the leader.
-pub struct Asked {
+pub(crate) struct Asked {
     by: Client,
     header: RequestHeader,
     pub request: FetchRequest,
 }
 
 impl Asked {
-    pub fn next(mut by: Client) -> Asked {
+    pub(crate) fn next(mut by: Client) -> Asked {
         let mut frame = by.receive_frame().expect("the follower does not give up");
         let header = RequestHeader::decode(&mut frame, 2).unwrap();
         assert_eq!((header.request_api_key, header.request_api_version), (FetchRequest::KEY, 17));
@@ -175,7 +175,7 @@ impl Asked {
         self.respond_with_tags(topic_id, partitions, BTreeMap::new())
     }
 
-    pub fn respond_with_tags(
+    pub(crate) fn respond_with_tags(
         mut self,
         topic_id: Uuid,
         partitions: Vec<fetch_response::PartitionData>,
@@ -465,7 +465,7 @@ fn fill(client: &mut Client, follower: &mut Follower, topic: &str, partitions: i
 }
 
 /// Reassigns partition 0 to `replicas`, and elects the first of them.
-pub fn reassign(client: &mut Client, topic: &str, replicas: &[i32]) {
+pub(crate) fn reassign(client: &mut Client, topic: &str, replicas: &[i32]) {
     let replicas = replicas.iter().map(|id| BrokerId(*id)).collect();
     let partition = ReassignablePartition::default().with_replicas(Some(replicas));
     let reassigned = ReassignableTopic::default().with_name(name(topic)).with_partitions(vec![partition]);

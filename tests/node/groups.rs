@@ -12,7 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_base::ids::Uuid;
 use ottla_protocol::generated::{OffsetCommitRequest, OffsetFetchRequest, offset_commit_request, offset_fetch_request};
 
-pub fn join_request(group_id: &str, member: &str, protocols: &[&str]) -> JoinGroupRequest {
+pub(crate) fn join_request(group_id: &str, member: &str, protocols: &[&str]) -> JoinGroupRequest {
     let protocol = |p: &&str| JoinGroupRequestProtocol::default().with_name(s(p)).with_metadata(subscription(&["t"]));
     JoinGroupRequest::default()
         .with_group_id(group(group_id))
@@ -23,7 +23,7 @@ pub fn join_request(group_id: &str, member: &str, protocols: &[&str]) -> JoinGro
         .with_protocols(protocols.iter().map(protocol).collect())
 }
 
-pub fn sync_request(
+pub(crate) fn sync_request(
     group_id: &str,
     member: &str,
     generation: i32,
@@ -43,7 +43,7 @@ pub fn sync_request(
         .with_assignments(assignments.iter().map(assignment).collect())
 }
 
-pub fn heartbeat(client: &mut Client, group_id: &str, member: &str, generation: i32) -> i16 {
+pub(crate) fn heartbeat(client: &mut Client, group_id: &str, member: &str, generation: i32) -> i16 {
     let request = HeartbeatRequest::default()
         .with_group_id(group(group_id))
         .with_member_id(s(member))
@@ -63,7 +63,7 @@ fn leave(client: &mut Client, group_id: &str, members: &[(&str, Option<&str>)]) 
 }
 
 /// Joins as the only member and syncs; returns member id and generation.
-pub fn stable(client: &mut Client, group_id: &str) -> (StrBytes, i32) {
+pub(crate) fn stable(client: &mut Client, group_id: &str) -> (StrBytes, i32) {
     find_coordinator(client, group_id);
     let joined = client.call(&join_request(group_id, "", &["range"]), 3);
     assert_eq!((joined.error_code, joined.generation_id), (0, 1));
@@ -72,7 +72,7 @@ pub fn stable(client: &mut Client, group_id: &str) -> (StrBytes, i32) {
     (joined.member_id, 1)
 }
 
-pub fn commit_request(
+pub(crate) fn commit_request(
     group_id: &str,
     topic: &str,
     member: &str,
@@ -99,7 +99,7 @@ pub fn commit_request(
     }
 }
 
-pub fn commit(client: &mut Client, request: &OffsetCommitRequest, version: i16) -> Vec<(i32, i16)> {
+pub(crate) fn commit(client: &mut Client, request: &OffsetCommitRequest, version: i16) -> Vec<(i32, i16)> {
     let mut response = client.call(request, version);
     let mut codes: Vec<(i32, i16)> =
         response.topics.remove(0).partitions.iter().map(|p| (p.partition_index, p.error_code)).collect();
@@ -108,7 +108,7 @@ pub fn commit(client: &mut Client, request: &OffsetCommitRequest, version: i16) 
 }
 
 /// Sends OffsetFetch v7, and returns each (partition, offset, metadata, error). `None` asks for all partitions.
-pub fn fetch_offsets(
+pub(crate) fn fetch_offsets(
     client: &mut Client,
     group_id: &str,
     topic: &str,

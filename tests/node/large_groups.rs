@@ -8,7 +8,7 @@ use kafka_protocol::messages::*;
 use ottla_protocol::generated::OffsetCommitRequest;
 
 /// Builds a joining heartbeat that subscribes to `topics` topics. The first is `t`, and the others need not exist.
-pub fn joining(group_id: &str, member: &str, topics: usize) -> ConsumerGroupHeartbeatRequest {
+pub(crate) fn joining(group_id: &str, member: &str, topics: usize) -> ConsumerGroupHeartbeatRequest {
     let names = [name("t")].into_iter().chain((1..topics).map(|at| name(&format!("t{at}"))));
     ConsumerGroupHeartbeatRequest::default()
         .with_group_id(group(group_id))

@@ -41,7 +41,7 @@ impl Dirs {
     }
 }
 
-pub fn alter(client: &mut Client, path: &Path, topic: &str, partition: i32) -> i16 {
+pub(crate) fn alter(client: &mut Client, path: &Path, topic: &str, partition: i32) -> i16 {
     alter_to(client, &path.to_string_lossy(), topic, partition)
 }
 
@@ -53,7 +53,7 @@ fn alter_to(client: &mut Client, path: &str, topic: &str, partition: i32) -> i16
 }
 
 /// Returns (directory, size, lag, whether it is a future replica) for each of the topic's logs in DescribeLogDirs.
-pub fn described(client: &mut Client, topic: &str) -> Vec<(PathBuf, i64, i64, bool)> {
+pub(crate) fn described(client: &mut Client, topic: &str) -> Vec<(PathBuf, i64, i64, bool)> {
     let response = client.call(&DescribeLogDirsRequest { topics: None }, 4);
     let mut out = Vec::new();
     for dir in response.results {
@@ -65,7 +65,7 @@ pub fn described(client: &mut Client, topic: &str) -> Vec<(PathBuf, i64, i64, bo
     out
 }
 
-pub fn wait_until_in(client: &mut Client, topic: &str, path: &Path) {
+pub(crate) fn wait_until_in(client: &mut Client, topic: &str, path: &Path) {
     wait_for(
         "the end of a move",
         || matches!(described(client, topic).as_slice(), [(dir, _, _, false)] if dir == path),
@@ -73,7 +73,7 @@ pub fn wait_until_in(client: &mut Client, topic: &str, path: &Path) {
 }
 
 /// Names in a directory that begin with `log` and end with `suffix`.
-pub fn named(dir: &Path, log: &str, suffix: &str) -> Vec<String> {
+pub(crate) fn named(dir: &Path, log: &str, suffix: &str) -> Vec<String> {
     let names = std::fs::read_dir(dir).unwrap().map(|e| e.unwrap().file_name().to_string_lossy().into_owned());
     names.filter(|name| name.starts_with(log) && name.ends_with(suffix)).collect()
 }
@@ -173,7 +173,7 @@ fn a_replica_moves_while_it_is_written_and_read_and_nobody_notices() {
 const REMEMBER: &str = "alter.log.dirs.replication.quota.window.num=10000";
 
 /// Throttles moves so that they pause after their first step, or lifts the throttle.
-pub fn throttle(client: &mut Client, bytes_per_second: Option<&str>) {
+pub(crate) fn throttle(client: &mut Client, bytes_per_second: Option<&str>) {
     let config = incremental_alter_configs_request::AlterableConfig::default()
         .with_name(s("replica.alter.log.dirs.io.max.bytes.per.second"))
         .with_config_operation(i8::from(bytes_per_second.is_none()))
@@ -187,7 +187,7 @@ pub fn throttle(client: &mut Client, bytes_per_second: Option<&str>) {
 }
 
 /// Writes more data than a move copies in one step, and returns the log end offset.
-pub fn fill(client: &mut Client, topic: &str) -> i64 {
+pub(crate) fn fill(client: &mut Client, topic: &str) -> i64 {
     let value = "v".repeat(100_000);
     for _ in 0..25 {
         assert_eq!(produce(client, topic, batch(&[&value])).error_code, 0);

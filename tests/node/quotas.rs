@@ -9,7 +9,7 @@ use kafka_protocol::messages::*;
 type Entity<'a> = &'a [(&'a str, Option<&'a str>)];
 type Ops<'a> = &'a [(&'a str, Option<f64>)];
 
-pub fn entry(entity: Entity<'_>, ops: Ops<'_>) -> EntryData {
+pub(crate) fn entry(entity: Entity<'_>, ops: Ops<'_>) -> EntryData {
     let entity =
         entity.iter().map(|(kind, name)| EntityData::default().with_entity_type(s(kind)).with_entity_name(name.map(s)));
     let ops = ops.iter().map(|(key, value)| {
@@ -19,7 +19,7 @@ pub fn entry(entity: Entity<'_>, ops: Ops<'_>) -> EntryData {
 }
 
 /// Sends AlterClientQuotas, and returns the error code and message of each entry.
-pub fn alter(client: &mut Client, entries: Vec<EntryData>, validate_only: bool) -> Vec<(i16, String)> {
+pub(crate) fn alter(client: &mut Client, entries: Vec<EntryData>, validate_only: bool) -> Vec<(i16, String)> {
     let request = AlterClientQuotasRequest::default().with_entries(entries).with_validate_only(validate_only);
     let response = client.call(&request, 1);
     let results = response
@@ -29,7 +29,7 @@ pub fn alter(client: &mut Client, entries: Vec<EntryData>, validate_only: bool) 
     results.collect()
 }
 
-pub fn set(client: &mut Client, entity: Entity<'_>, ops: Ops<'_>) {
+pub(crate) fn set(client: &mut Client, entity: Entity<'_>, ops: Ops<'_>) {
     assert_eq!(alter(client, vec![entry(entity, ops)], false), [(0, String::new())]);
 }
 

@@ -22,14 +22,14 @@ use ottla_protocol::generated::{DescribeShareGroupOffsetsRequest, ShareAcknowled
 use ottla_record::batch::stored_batches;
 use std::path::Path;
 
-pub const SETTINGS: &[&str] =
+pub(crate) const SETTINGS: &[&str] =
     &["share.coordinator.state.topic.num.partitions=1", "group.share.assignment.interval.ms=0"];
-pub const EARLIEST: (&str, &str) = ("share.auto.offset.reset", "earliest");
-pub const ACCEPT: i8 = 1;
+pub(crate) const EARLIEST: (&str, &str) = ("share.auto.offset.reset", "earliest");
+pub(crate) const ACCEPT: i8 = 1;
 const REJECT: i8 = 3;
 
 /// A member of group "g" that reads partition 0 of "t".
-pub struct Member {
+pub(crate) struct Member {
     client: Client,
     id: String,
     pub topic_id: Uuid,
@@ -37,7 +37,7 @@ pub struct Member {
 }
 
 impl Member {
-    pub fn join(broker: &Broker) -> Member {
+    pub(crate) fn join(broker: &Broker) -> Member {
         let (client, id) = (broker.connect(), unique("m"));
         let (mut member, mut epoch) = (Member { client, id, topic_id: Uuid::nil(), session_epoch: 0 }, 0);
         find_coordinator(&mut member.client, "g");
@@ -65,7 +65,7 @@ impl Member {
     }
 
     /// Sends ShareFetch. Returns the first and the last acquired offset, or the error code.
-    pub fn fetch(&mut self, max_wait_ms: i32) -> Result<Option<(i64, i64)>, i16> {
+    pub(crate) fn fetch(&mut self, max_wait_ms: i32) -> Result<Option<(i64, i64)>, i16> {
         let request = ShareFetchRequest {
             group_id: Some(s("g")),
             member_id: Some(s(&self.id)),
@@ -89,7 +89,7 @@ impl Member {
         }
     }
 
-    pub fn take(&mut self) -> (i64, i64) {
+    pub(crate) fn take(&mut self) -> (i64, i64) {
         let mut taken = None;
         wait_for("records", || {
             taken = self.fetch(100).ok().flatten();
@@ -117,7 +117,7 @@ impl Member {
         assert_eq!(self.acknowledge(-1, Vec::new()), None);
     }
 
-    pub fn consume(&mut self, types: &[i8]) -> (i64, i64) {
+    pub(crate) fn consume(&mut self, types: &[i8]) -> (i64, i64) {
         let (first_offset, last_offset) = self.take();
         let said = AcknowledgementBatch { first_offset, last_offset, acknowledge_types: types.to_vec() };
         assert_eq!(self.acknowledge(self.session_epoch, vec![said]), Some(0));
@@ -126,7 +126,7 @@ impl Member {
 }
 
 /// Creates the topic "t" with ten records, and applies the group's settings.
-pub fn prepare(broker: &Broker, of_group: &[(&str, &str)]) -> Client {
+pub(crate) fn prepare(broker: &Broker, of_group: &[(&str, &str)]) -> Client {
     let mut client = broker.connect();
     create(&mut client, "t", 1, &[]);
     write(&mut client, 10);

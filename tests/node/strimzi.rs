@@ -21,11 +21,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 const CLUSTER_ID: &str = "-3R0bGEtY29tcGF0LXRlcw";
-pub const METADATA: &str = "__cluster_metadata-0";
+pub(crate) const METADATA: &str = "__cluster_metadata-0";
 const STATE: &str = "/v1/broker-state/";
 
 /// The pod of node 0, which is a cluster by itself unless it is told of other voters.
-pub struct Place {
+pub(crate) struct Place {
     dir: tempfile::TempDir,
     pub agent: SocketAddr,
     metrics: SocketAddr,
@@ -33,7 +33,7 @@ pub struct Place {
 }
 
 impl Place {
-    pub fn new() -> Place {
+    pub(crate) fn new() -> Place {
         let [agent, metrics, controller] = [(); 3].map(|()| reserved_address());
         let place = Place { dir: tempfile::tempdir().unwrap(), agent, metrics, controller };
         place.give("cluster.id", CLUSTER_ID);
@@ -46,12 +46,12 @@ impl Place {
         std::fs::write(self.dir.path().join(file), content).unwrap();
     }
 
-    pub fn volume(&self, id: u8) -> PathBuf {
+    pub(crate) fn volume(&self, id: u8) -> PathBuf {
         self.dir.path().join(format!("data-{id}/kafka-log0"))
     }
 
     /// Writes the node's configuration. The first of `volumes` has the metadata log, and `more` overrides other lines.
-    pub fn configure(&self, volumes: &[u8], more: &str) {
+    pub(crate) fn configure(&self, volumes: &[u8], more: &str) {
         let dirs: Vec<String> = volumes.iter().map(|id| self.volume(*id).display().to_string()).collect();
         let (controller, first, all) = (self.controller, &dirs[0], dirs.join(","));
         let config = format!(
@@ -64,7 +64,7 @@ impl Place {
         self.give("server.config", &config);
     }
 
-    pub fn start_on(&self, storage: Arc<dyn Storage>, variables: &[(&str, &str)]) -> Result<RunningNode, String> {
+    pub(crate) fn start_on(&self, storage: Arc<dyn Storage>, variables: &[(&str, &str)]) -> Result<RunningNode, String> {
         let pod = Pod {
             config_dir: self.dir.path().to_owned(),
             agent_listener: self.agent.to_string(),
@@ -79,21 +79,21 @@ impl Place {
     }
 
     /// Starts the node, lets `work` use it, and stops it.
-    pub fn run(&self, work: impl FnOnce(&mut Client)) {
+    pub(crate) fn run(&self, work: impl FnOnce(&mut Client)) {
         let node = self.start_with(&[]).unwrap();
         work(&mut Client::connect(node.address().unwrap()));
         node.stop().unwrap();
     }
 
     /// Runs the node once, and leaves a record in the topic `t`.
-    pub fn fill(&self) {
+    pub(crate) fn fill(&self) {
         self.run(|client| {
             create(client, "t", 1, &[]);
             assert_eq!(produce(client, "t", batch(&["kept"])).error_code, 0);
         });
     }
 
-    pub fn assert_filled(&self) {
+    pub(crate) fn assert_filled(&self) {
         self.run(|client| assert_eq!(read(client, "t", 0), [(0, "kept".to_owned())]));
     }
 

@@ -27,7 +27,7 @@ fn start_with(dir: &Path, store: &str) -> Broker {
     Broker::of(options(dir, store))
 }
 
-pub fn options(dir: &Path, store: &str) -> Options {
+pub(crate) fn options(dir: &Path, store: &str) -> Options {
     let store = format!("rsm.config.storage.url=file://{}/{store}", dir.display());
     let dirs = format!("log.dirs={0}/a,{0}/b", dir.display());
     let often =

@@ -19,12 +19,12 @@ use std::time::Duration;
 
 /// Lets a produce wait longer for the previous transaction's markers. The binaries of earlier releases need this
 /// setting, because they ignore [`raise_waits`].
-pub const LONG_BACKOFF: &str = "add.partitions.to.txn.retry.backoff.max.ms=30000";
-pub const COMMIT: bool = true;
-pub const ABORT: bool = false;
+pub(crate) const LONG_BACKOFF: &str = "add.partitions.to.txn.retry.backoff.max.ms=30000";
+pub(crate) const COMMIT: bool = true;
+pub(crate) const ABORT: bool = false;
 
 /// A transactional producer that writes to partition 0 of "t", with `transaction.version` 2.
-pub struct Producer {
+pub(crate) struct Producer {
     client: Client,
     id: i64,
     epoch: i16,
@@ -36,13 +36,13 @@ fn id() -> TransactionalId {
 }
 
 impl Producer {
-    pub fn first(broker: &Broker) -> Producer {
+    pub(crate) fn first(broker: &Broker) -> Producer {
         create(&mut broker.connect(), "t", 1, &[("retention.ms", "-1")]);
         Producer::next(broker)
     }
 
     /// Like [`Producer::first`], but retries the errors that strict mode returns on first use.
-    pub fn first_retrying(broker: &Broker) -> Producer {
+    pub(crate) fn first_retrying(broker: &Broker) -> Producer {
         let mut producer = Producer { client: broker.connect(), id: -1, epoch: -1, sequence: 0 };
         create(&mut producer.client, "t", 1, &[("retention.ms", "-1")]);
         let find = FindCoordinatorRequest::default().with_key_type(1).with_key(id().0);
@@ -50,11 +50,11 @@ impl Producer {
         producer
     }
 
-    pub fn next(broker: &Broker) -> Producer {
+    pub(crate) fn next(broker: &Broker) -> Producer {
         Producer::on(broker.connect())
     }
 
-    pub fn on(mut client: Client) -> Producer {
+    pub(crate) fn on(mut client: Client) -> Producer {
         let find = FindCoordinatorRequest::default().with_key_type(1).with_key(id().0);
         wait_for("a coordinator", || client.call(&find, 3).error_code == 0);
         let mut producer = Producer { client, id: -1, epoch: -1, sequence: 0 };
@@ -62,7 +62,7 @@ impl Producer {
         producer
     }
 
-    pub fn init(&mut self) -> i16 {
+    pub(crate) fn init(&mut self) -> i16 {
         let request =
             InitProducerIdRequest::default().with_transactional_id(Some(id())).with_transaction_timeout_ms(600_000);
         let returned =
@@ -85,13 +85,13 @@ impl Producer {
         produce_request("t", 0, records, -1).with_transactional_id(Some(id()))
     }
 
-    pub fn write(&mut self) -> i16 {
+    pub(crate) fn write(&mut self) -> i16 {
         let request = self.record();
         self.client.call(&request, 12).responses[0].partition_responses[0].error_code
     }
 
     /// Adds an offset of the group "g" to the transaction.
-    pub fn send_offset(&mut self, committed_offset: i64) -> i16 {
+    pub(crate) fn send_offset(&mut self, committed_offset: i64) -> i16 {
         let partitions = vec![TxnOffsetCommitRequestPartition { committed_offset, ..Default::default() }];
         let request = TxnOffsetCommitRequest {
             transactional_id: id().0,
@@ -104,14 +104,14 @@ impl Producer {
         self.client.call(&request, 5).topics[0].partitions[0].error_code
     }
 
-    pub fn end(&mut self, committed: bool) -> i16 {
+    pub(crate) fn end(&mut self, committed: bool) -> i16 {
         let request = EndTxnRequest::default().with_transactional_id(id()).with_committed(committed);
         let returned =
             self.client.call(&request.with_producer_id(ProducerId(self.id)).with_producer_epoch(self.epoch), 5);
         self.resume(returned.error_code, returned.producer_id, returned.producer_epoch)
     }
 
-    pub fn described(&mut self) -> TransactionState {
+    pub(crate) fn described(&mut self) -> TransactionState {
         self.client
             .call(&DescribeTransactionsRequest::default().with_transactional_ids(vec![id()]), 0)
             .transaction_states
@@ -119,14 +119,14 @@ impl Producer {
     }
 
     /// The last stable offset, and where aborted transactions begin.
-    pub fn stable(&mut self) -> (i64, Vec<i64>) {
+    pub(crate) fn stable(&mut self) -> (i64, Vec<i64>) {
         let read = self.client.call(&fetch_request(&[("t", 0, 0)]).with_isolation_level(1), 12);
         let read = &read.responses[0].partitions[0];
         (read.last_stable_offset, read.aborted_transactions.iter().flatten().map(|it| it.first_offset).collect())
     }
 
     /// Waits until no markers are pending, and returns the last stable offset.
-    pub fn settled(&mut self) -> i64 {
+    pub(crate) fn settled(&mut self) -> i64 {
         wait_for("the markers", || !self.described().transaction_state.starts_with("Prepare"));
         self.stable().0
     }

@@ -322,11 +322,11 @@ mod tests {
     use super::*;
 
     /// Seeds that no variable changes.
-    pub fn four_seeds() -> Seeds {
+    pub(crate) fn four_seeds() -> Seeds {
         Seeds { only: None, bug: None, ..Seeds::fixed(0..4) }
     }
 
-    pub fn failure_of(test: impl FnOnce()) -> String {
+    pub(crate) fn failure_of(test: impl FnOnce()) -> String {
         let run = || {
             test();
             Ok(())

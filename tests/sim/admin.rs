@@ -16,7 +16,7 @@ impl World {
     // ---- consumers ----
 
     /// A consumer continues reading, up to the high watermark, or waits.
-    pub fn consume(&mut self) -> Run {
+    pub(crate) fn consume(&mut self) -> Run {
         let tp = self.random_tp();
         let max_bytes = 200 + self.rng.below(3_000) as u32;
         let topic = &self.topics[&tp];
@@ -75,14 +75,14 @@ impl World {
     }
 
     /// Looks up timestamps, and compares the results with a scan of all records.
-    pub fn look_up_times(&mut self) -> Run {
+    pub(crate) fn look_up_times(&mut self) -> Run {
         let tp = self.random_tp();
         self.check_times(&tp)
     }
 
     // ---- administrators ----
 
-    pub fn delete_records(&mut self) -> Run {
+    pub(crate) fn delete_records(&mut self) -> Run {
         let tp = self.random_tp();
         if tp == self.offsets_tp {
             return Ok(());
@@ -108,7 +108,7 @@ impl World {
         self.took_start(&tp)
     }
 
-    pub fn retention(&mut self) -> Run {
+    pub(crate) fn retention(&mut self) -> Run {
         let tp = self.random_tp();
         let now = self.now;
         self.topic(&tp).model.start_max = self.replica(&tp)?.log().high_watermark();
@@ -144,7 +144,7 @@ impl World {
         self.drain_effects(tp)
     }
 
-    pub fn roll(&mut self) -> Run {
+    pub(crate) fn roll(&mut self) -> Run {
         let tp = self.random_tp();
         let now = self.now;
         let result = self.replica(&tp)?.log_mut().roll(None, now);
@@ -156,7 +156,7 @@ impl World {
         self.drain_effects(&tp)
     }
 
-    pub fn change_config(&mut self) -> Run {
+    pub(crate) fn change_config(&mut self) -> Run {
         let tp = self.random_tp();
         let segment_bytes = 1_500 + self.rng.below(4_000) as u32;
         let index_interval_bytes = 1 + self.rng.below(600) as u32;
@@ -169,7 +169,7 @@ impl World {
         Ok(())
     }
 
-    pub fn expire_producers(&mut self) -> Run {
+    pub(crate) fn expire_producers(&mut self) -> Run {
         let now = self.now;
         for tp in self.topics.keys().cloned().collect::<Vec<_>>() {
             self.replica(&tp)?.log_mut().remove_expired_producers(now);
@@ -181,14 +181,14 @@ impl World {
     // ---- the other replica ----
 
     /// The other replica sends one fetch from its log end offset.
-    pub fn other_fetches(&mut self) -> Run {
+    pub(crate) fn other_fetches(&mut self) -> Run {
         let tp = self.random_tp();
         let bytes = 100 + self.rng.below(2_000) as u32;
         self.fetch_as_other(&tp, bytes)
     }
 
     /// The other replica fetches all there is.
-    pub fn catch_up(&mut self, tp: &Tp) -> Run {
+    pub(crate) fn catch_up(&mut self, tp: &Tp) -> Run {
         if !self.topic(tp).replicas.contains(&OTHER_ID) {
             return Ok(());
         }
@@ -230,12 +230,12 @@ impl World {
     }
 
     /// The high watermark may have advanced, so waiting requests are completed.
-    pub fn after_high_watermark(&mut self, tp: &Tp, done: super::world::Done) -> Run {
+    pub(crate) fn after_high_watermark(&mut self, tp: &Tp, done: super::world::Done) -> Run {
         self.on_done(tp, done)?;
         if *tp == self.offsets_tp { self.coordinator_high_watermark() } else { Ok(()) }
     }
 
-    pub fn change_isr(&mut self) -> Run {
+    pub(crate) fn change_isr(&mut self) -> Run {
         let tp = self.random_tp();
         if !self.topic(&tp).replicas.contains(&OTHER_ID) {
             return Ok(());
@@ -271,7 +271,7 @@ impl World {
 
     /// The other replica leads for a while. This node truncates the records that the other is missing, replicates its
     /// new records, and then leads again.
-    pub fn lose_leadership(&mut self) -> Run {
+    pub(crate) fn lose_leadership(&mut self) -> Run {
         let tps: Vec<Tp> = self.topics.values().filter(|t| t.other_in_sync()).map(|t| t.tp.clone()).collect();
         if tps.is_empty() || self.is_full() {
             return Ok(());
@@ -359,7 +359,7 @@ impl World {
 
     /// Flips one bit of a log, index or snapshot on a copy of the disk. Neither a reader of the copy nor a node that
     /// starts from it may accept the corrupt data.
-    pub fn flip_a_bit(&mut self) -> Run {
+    pub(crate) fn flip_a_bit(&mut self) -> Run {
         let tp = self.random_tp();
         let dir = node::dir_of(&tp);
         let entries = self.disk.read_dir(&dir)?;

@@ -5,7 +5,7 @@
 
 /// A planted bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bug {
+pub(crate) enum Bug {
     /// A batch is acknowledged before it is in the log.
     AckBeforeWrite,
     /// A flush is reported as done without having been carried out.
@@ -50,7 +50,7 @@ pub enum Bug {
 
 impl Bug {
     /// Every planted bug, with a seed that is known to find it, which is tried first.
-    pub const ALL: [(Bug, u64); 20] = [
+    pub(crate) const ALL: [(Bug, u64); 20] = [
         (Bug::AckBeforeWrite, 0),
         (Bug::FlushForgotten, 0),
         (Bug::TornTailKept, 0),

@@ -9,7 +9,7 @@ use ottla_storage::log::offset_of_name;
 
 impl World {
     /// Runs the checks that follow every event.
-    pub fn check(&mut self) -> Run {
+    pub(crate) fn check(&mut self) -> Run {
         if self.disk.sim.is_stopped() {
             return Ok(());
         }
@@ -63,7 +63,7 @@ impl World {
     }
 
     /// Reads all partitions, the coordinator's log and the metadata log, and compares them with the models.
-    pub fn full_check(&mut self) -> Run {
+    pub(crate) fn full_check(&mut self) -> Run {
         for tp in self.topics.keys().cloned().collect::<Vec<_>>() {
             self.check_content(&tp)?;
             self.check_reads(&tp)?;
@@ -140,7 +140,7 @@ impl World {
     }
 
     /// Checks that a timestamp lookup gives the same result as a scan of all records.
-    pub fn check_times(&mut self, tp: &Tp) -> Run {
+    pub(crate) fn check_times(&mut self, tp: &Tp) -> Run {
         let snapshot = self.replica(tp)?.log_mut().snapshot();
         let model = &self.topics[tp].model;
         let mut times = Vec::new();
@@ -165,7 +165,7 @@ impl World {
     }
 
     /// Checks after a clean shutdown that index entries are in order and that each points to a batch of the log.
-    pub fn check_index_files(&mut self) -> Run {
+    pub(crate) fn check_index_files(&mut self) -> Run {
         for tp in self.topics.keys().cloned().collect::<Vec<_>>() {
             let dir = node::dir_of(&tp);
             for entry in self.disk.read_dir(&dir)? {

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A handle; clones share the disk.
 #[derive(Clone, Debug)]
-pub struct Disk {
+pub(crate) struct Disk {
     /// The underlying storage, which holds the files and simulates crashes.
     pub sim: SimStorage,
     state: Arc<Mutex<State>>,
@@ -27,14 +27,14 @@ struct State {
 }
 
 impl Disk {
-    pub fn new(sim: SimStorage, bug: Option<Bug>) -> Disk {
+    pub(crate) fn new(sim: SimStorage, bug: Option<Bug>) -> Disk {
         let state = State { bug, booting: false, fail_read_in: None, failed_reads: 0 };
         let print = std::env::var("OTTLA_SIM_TRACE").is_ok_and(|what| what == "disk");
         Disk { sim, state: Arc::new(Mutex::new(state)), print }
     }
 
     /// Returns an independent copy without faults.
-    pub fn fork(&self) -> Disk {
+    pub(crate) fn fork(&self) -> Disk {
         Disk::new(self.sim.fork(), None)
     }
 
@@ -43,17 +43,17 @@ impl Disk {
     }
 
     /// Sets whether the node is starting, which some planted bugs depend on.
-    pub fn set_booting(&self, booting: bool) {
+    pub(crate) fn set_booting(&self, booting: bool) {
         self.state().booting = booting;
     }
 
     /// Makes the `n`th read from now fail. `None` cancels that.
-    pub fn fail_read_in(&self, n: Option<u64>) {
+    pub(crate) fn fail_read_in(&self, n: Option<u64>) {
         self.state().fail_read_in = n;
     }
 
     /// How many reads have been made to fail.
-    pub fn failed_reads(&self) -> u64 {
+    pub(crate) fn failed_reads(&self) -> u64 {
         self.state().failed_reads
     }
 

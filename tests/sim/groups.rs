@@ -82,7 +82,7 @@ struct Asked {
 
 /// Clients of the coordinator, and what they know.
 #[derive(Debug)]
-pub struct Groups {
+pub(crate) struct Groups {
     members: Vec<Member>,
     config: GroupConfig,
     histories: BTreeMap<(&'static str, i32), History>,
@@ -98,7 +98,7 @@ pub struct Groups {
 }
 
 impl Groups {
-    pub fn new(rng: &mut Rng) -> Groups {
+    pub(crate) fn new(rng: &mut Rng) -> Groups {
         let delay = if rng.one_in(2) { 0 } else { 3_000 };
         let members = (0..2 + rng.below(3))
             .map(|n| Member {
@@ -123,7 +123,7 @@ impl Groups {
     }
 
     /// Closes all connections, and drops their pending requests.
-    pub fn on_crash(&mut self) {
+    pub(crate) fn on_crash(&mut self) {
         self.asked.clear();
         self.unrecorded = false;
         for member in &mut self.members {
@@ -135,7 +135,7 @@ impl Groups {
 
     /// Unflushed records of the coordinator are lost: any value that was ever written may be the last one now, and
     /// generations may come again.
-    pub fn on_loss(&mut self) {
+    pub(crate) fn on_loss(&mut self) {
         self.owners.clear();
         for history in self.histories.values_mut() {
             history.floor = 0;
@@ -143,7 +143,7 @@ impl Groups {
     }
 
     /// Handles a truncation of the log to `offset`, which may remove state that clients have seen.
-    pub fn on_truncation(&mut self, offset: i64) {
+    pub(crate) fn on_truncation(&mut self, offset: i64) {
         if offset < self.exposed_unreplicated_end {
             self.on_loss();
         }
@@ -195,7 +195,7 @@ impl World {
 
     // ---- clients ----
 
-    pub fn group_event(&mut self) -> Run {
+    pub(crate) fn group_event(&mut self) -> Run {
         let which = self.rng.below(self.groups.members.len() as u64) as usize;
         match self.rng.below(40) {
             0..=17 => self.member_acts(which),
@@ -216,7 +216,7 @@ impl World {
     }
 
     /// Lets every member send its next request.
-    pub fn members_act(&mut self) -> Run {
+    pub(crate) fn members_act(&mut self) -> Run {
         (0..self.groups.members.len()).try_for_each(|which| self.member_acts(which))
     }
 
@@ -312,7 +312,7 @@ impl World {
     }
 
     /// Commits offsets as a consumer with manually assigned partitions.
-    pub fn commit_simple(&mut self) -> Run {
+    pub(crate) fn commit_simple(&mut self) -> Run {
         let request = OffsetCommitRequest {
             group_id: SIMPLE.into(),
             generation_id: -1,
@@ -498,7 +498,7 @@ impl World {
     // ---- invariants ----
 
     /// Fetches and checks the committed offsets of both groups.
-    pub fn check_committed_offsets(&mut self) -> Run {
+    pub(crate) fn check_committed_offsets(&mut self) -> Run {
         for group in [GROUP, SIMPLE] {
             let Some(shard) = self.node.as_ref().and_then(|n| n.shard.as_ref()) else { return Ok(()) };
             let response = shard.state().offset_fetch(&fetch_request(group));
@@ -526,7 +526,7 @@ impl World {
     }
 
     /// Checks that the persistent part of the coordinator's state equals a replay of its log.
-    pub fn check_coordinator_replay(&mut self) -> Run {
+    pub(crate) fn check_coordinator_replay(&mut self) -> Run {
         let replayed = self.replay_coordinator(Rng::from_seed(0), None)?.into_shard();
         let Some(live) = self.node.as_ref().and_then(|n| n.shard.as_ref()) else { return Ok(()) };
         for view in [View::Latest, View::Committed] {
@@ -557,7 +557,7 @@ impl World {
     }
 
     /// After the faults end, all live members must reach one generation that owns every partition.
-    pub fn settle_groups(&mut self) -> Run {
+    pub(crate) fn settle_groups(&mut self) -> Run {
         // All members rejoin, so that they receive their assignments.
         self.groups.members.iter_mut().filter(|m| m.doing == Doing::Stable).for_each(|m| m.doing = Doing::Idle);
         let tp = self.offsets_tp.clone();

@@ -90,7 +90,7 @@ impl Change {
 
 /// What is known about the metadata outside the node.
 #[derive(Debug)]
-pub struct Metadata {
+pub(crate) struct Metadata {
     /// Whether the voters are in the log, not in the configuration.
     dynamic: bool,
     acknowledged: State,
@@ -105,7 +105,7 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    pub fn new(rng: &mut Rng) -> Metadata {
+    pub(crate) fn new(rng: &mut Rng) -> Metadata {
         Metadata {
             dynamic: rng.one_in(2),
             acknowledged: State::new(),
@@ -208,7 +208,7 @@ fn agrees(expected: &State, found: &State) -> bool {
 }
 
 /// Drives a controller whose snapshots take no time.
-pub fn drive(core: &mut ControllerCore, now: Now) -> Result<Outputs, ControllerError> {
+pub(crate) fn drive(core: &mut ControllerCore, now: Now) -> Result<Outputs, ControllerError> {
     let mut outputs = core.drive(now)?;
     if let Some(job) = outputs.snapshot.take() {
         core.snapshot_encoded(job.run())?;
@@ -218,7 +218,7 @@ pub fn drive(core: &mut ControllerCore, now: Now) -> Result<Outputs, ControllerE
 
 impl World {
     /// Starts the controller, and checks that the replayed state matches the acknowledged changes.
-    pub fn boot_controller(&mut self) -> Run<ControllerCore> {
+    pub(crate) fn boot_controller(&mut self) -> Run<ControllerCore> {
         format(&self.disk, self.metadata.dynamic, self.now)?;
         let mut core = ControllerCore::open(params(&self.disk), self.now, self.rng.fork())?;
         drive(&mut core, self.now)?;
@@ -310,7 +310,7 @@ impl World {
     // ---- events ----
 
     /// One or more administrators each send a request.
-    pub fn metadata_event(&mut self) -> Run {
+    pub(crate) fn metadata_event(&mut self) -> Run {
         let Some(mut core) = self.node.as_mut().and_then(|n| n.controller.take()) else { return Ok(()) };
         let result = self.administrate(&mut core);
         if let Some(node) = &mut self.node {
@@ -510,7 +510,7 @@ impl World {
     // ---- start ----
 
     /// Updates the expected topics from the image. Startup calls this before it opens the logs.
-    pub fn adopt_topics(&mut self, image: &MetadataImage) {
+    pub(crate) fn adopt_topics(&mut self, image: &MetadataImage) {
         let found = state_of(image);
         self.retire_topics(&found);
         self.add_topics(&found);
@@ -519,7 +519,7 @@ impl World {
     // ---- invariants ----
 
     /// Checks that the image equals a replay of the metadata log after a process crash or a power failure.
-    pub fn check_metadata_replay(&mut self) -> Run {
+    pub(crate) fn check_metadata_replay(&mut self) -> Run {
         let Some(core) = self.node.as_ref().and_then(|n| n.controller.as_ref()) else { return Ok(()) };
         let image = core.image().clone();
         self.check_image(&image)?;

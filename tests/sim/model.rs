@@ -14,7 +14,7 @@ const IDENTITY: usize = 17;
 
 /// A batch as it is in the log.
 #[derive(Clone, Debug)]
-pub struct Batch {
+pub(crate) struct Batch {
     pub base: i64,
     pub last: i64,
     pub epoch: i32,
@@ -32,7 +32,7 @@ pub struct Batch {
 
 impl Batch {
     /// Parses the first batch or legacy message in `bytes`, and checks its CRC.
-    pub fn parse(bytes: &Bytes) -> Result<Batch, String> {
+    pub(crate) fn parse(bytes: &Bytes) -> Result<Batch, String> {
         let header = BatchHeader::parse_stored(bytes).map_err(|e| e.to_string())?;
         let size = header.size_in_bytes();
         let complete = (bytes.len() >= size).then(|| bytes.slice(..size)).ok_or("a cut batch")?;
@@ -58,7 +58,7 @@ impl Batch {
     }
 
     /// Whether this batch can be the result of compacting `original`.
-    pub fn is_compacted_from(&self, original: &Batch) -> bool {
+    pub(crate) fn is_compacted_from(&self, original: &Batch) -> bool {
         let head = |it: &Batch| {
             (
                 it.base,
@@ -76,14 +76,14 @@ impl Batch {
     }
 
     /// (offset, timestamp) of each record.
-    pub fn times(&self) -> Result<Vec<(i64, i64)>, String> {
+    pub(crate) fn times(&self) -> Result<Vec<(i64, i64)>, String> {
         self.each(|header, record| {
             (header.record_offset(record.offset_delta), header.record_timestamp(record.timestamp_delta))
         })
     }
 
     /// (offset, key, value) of each record.
-    pub fn key_values(&self) -> Result<Vec<KeyValue>, String> {
+    pub(crate) fn key_values(&self) -> Result<Vec<KeyValue>, String> {
         self.each(|header, record| {
             let offset = header.record_offset(record.offset_delta);
             (offset, record.key.unwrap_or_default().to_vec(), record.value.map(<[u8]>::to_vec))
@@ -102,20 +102,20 @@ impl Batch {
 }
 
 /// Offset, key, value.
-pub type KeyValue = (i64, Vec<u8>, Option<Vec<u8>>);
+pub(crate) type KeyValue = (i64, Vec<u8>, Option<Vec<u8>>);
 
 /// Returns a hash that identifies the payload of a complete batch.
-pub fn key_of(batch: &[u8]) -> u64 {
+pub(crate) fn key_of(batch: &[u8]) -> u64 {
     hash(batch.get(IDENTITY..).unwrap_or(&[]))
 }
 
 /// FNV-1a.
-pub fn hash(bytes: &[u8]) -> u64 {
+pub(crate) fn hash(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |h, b| (h ^ u64::from(*b)).wrapping_mul(0x0100_0000_01b3))
 }
 
 /// Reads whole batches from the one that holds `from` up to `to`, in reads of about `max_bytes`.
-pub fn read_batches(snapshot: &LogSnapshot, mut from: i64, to: i64, max_bytes: u32) -> Run<Vec<Batch>> {
+pub(crate) fn read_batches(snapshot: &LogSnapshot, mut from: i64, to: i64, max_bytes: u32) -> Run<Vec<Batch>> {
     let mut out = Vec::new();
     while from < to {
         let bytes = snapshot.read(from, max_bytes, to, true).map_err(read_error)?.read_all()?;
@@ -145,7 +145,7 @@ pub fn read_batches(snapshot: &LogSnapshot, mut from: i64, to: i64, max_bytes: u
 }
 
 /// A read error is either a disk failure or an invariant violation.
-pub fn read_error(error: ReadError) -> super::Stop {
+pub(crate) fn read_error(error: ReadError) -> super::Stop {
     match error {
         ReadError::Storage(error) => error.into(),
         other => super::Stop::Violation(format!("a read fails: {other}")),
@@ -154,7 +154,7 @@ pub fn read_error(error: ReadError) -> super::Stop {
 
 /// Which replicas an acknowledgement covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Promise {
+pub(crate) enum Promise {
     /// Only the leader acknowledged the batch. A leader change loses it unless it was replicated.
     Leader,
     /// All in-sync replicas acknowledged the batch.
@@ -163,7 +163,7 @@ pub enum Promise {
 
 /// What is known of one partition.
 #[derive(Clone, Debug, Default)]
-pub struct ModelLog {
+pub(crate) struct ModelLog {
     /// The batches that the log held when it was last read, by base offset.
     pub batches: BTreeMap<i64, Arc<Batch>>,
     /// One past the last offset.
@@ -205,19 +205,19 @@ pub struct ModelLog {
 
 impl ModelLog {
     /// Records an attempt to append this payload.
-    pub fn offer(&mut self, batch: &[u8]) {
+    pub(crate) fn offer(&mut self, batch: &[u8]) {
         let key = key_of(batch);
         self.offered.insert(key);
         self.gone.retain(|(_, gone)| *gone != key);
     }
 
     /// The batch that holds `offset`.
-    pub fn holding(&self, offset: i64) -> Option<&Arc<Batch>> {
+    pub(crate) fn holding(&self, offset: i64) -> Option<&Arc<Batch>> {
         self.batches.range(..=offset).next_back().map(|(_, b)| b).filter(|b| b.last >= offset)
     }
 
     /// Checks newly appended batches and adds them to the model.
-    pub fn extend(&mut self, new: Vec<Batch>) -> Run {
+    pub(crate) fn extend(&mut self, new: Vec<Batch>) -> Run {
         for batch in new {
             self.check_next(&batch)?;
             self.end = batch.last + 1;
@@ -248,7 +248,7 @@ impl ModelLog {
 
     /// Checks the log's contents after a restart against docs/run/guarantees.md, and then adopts them as the model. A
     /// compacted log may have holes where it was not flushed: nothing distinguishes them from those of compaction.
-    pub fn adopt(&mut self, found: Vec<Batch>, start: i64, end: i64, compacted: bool) -> Run {
+    pub(crate) fn adopt(&mut self, found: Vec<Batch>, start: i64, end: i64, compacted: bool) -> Run {
         let holes = compacted && (self.lossy || self.holes);
         self.holes = holes;
         let mut next = found.first().map_or(end, |b| b.base);
@@ -321,7 +321,7 @@ impl ModelLog {
     }
 
     /// Prepares for a truncation to `offset`, and checks that it removes no batch acknowledged with acks=all.
-    pub fn will_truncate(&mut self, offset: i64) -> Run {
+    pub(crate) fn will_truncate(&mut self, offset: i64) -> Run {
         let last = |base: i64| self.batches.get(&base).map_or(base, |b| b.last);
         let gone: Vec<i64> = self.acked.keys().copied().filter(|base| last(*base) >= offset).collect();
         for base in gone {
@@ -335,7 +335,7 @@ impl ModelLog {
     }
 
     /// Records a completed truncation to `offset`.
-    pub fn truncated(&mut self, offset: i64) {
+    pub(crate) fn truncated(&mut self, offset: i64) {
         let cut = self.batches.split_off(&offset);
         self.losses += cut.len() as u64;
         self.truncated.extend(cut.values().map(|b| (b.base, b.key)));
@@ -346,23 +346,23 @@ impl ModelLog {
     }
 
     /// Records that a producer's batch was acknowledged.
-    pub fn acknowledge(&mut self, base: i64, key: u64, promise: Promise) {
+    pub(crate) fn acknowledge(&mut self, base: i64, key: u64, promise: Promise) {
         self.acked.insert(base, (key, promise));
     }
 
     /// Batches that can be read, oldest first.
-    pub fn readable(&self) -> impl Iterator<Item = &Arc<Batch>> {
+    pub(crate) fn readable(&self) -> impl Iterator<Item = &Arc<Batch>> {
         self.batches.values().filter(|b| b.last >= self.start)
     }
 
     /// A producer's state according to the batches that are in the log: (epoch, last sequence, last offset).
-    pub fn producer(&self, producer_id: i64) -> Option<(i16, i32, i64)> {
+    pub(crate) fn producer(&self, producer_id: i64) -> Option<(i16, i32, i64)> {
         let last = self.readable().filter(|b| b.producer_id == producer_id).last()?;
         Some((last.producer_epoch, last.last_seq, last.last))
     }
 
     /// Checks that the sequences of each (producer, epoch) have no gaps, and that leader epochs never decrease.
-    pub fn check_order(&self) -> Run {
+    pub(crate) fn check_order(&self) -> Run {
         let mut next: BTreeMap<(i64, i16), i32> = BTreeMap::new();
         let mut epoch = -1;
         for batch in self.readable() {

@@ -30,15 +30,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 /// The only log directory.
-pub const LOG_DIR: &str = "/data";
+pub(crate) const LOG_DIR: &str = "/data";
 /// This broker.
-pub const NODE_ID: i32 = 1;
+pub(crate) const NODE_ID: i32 = 1;
 /// The broker that has the second replica.
-pub const OTHER_ID: i32 = 2;
+pub(crate) const OTHER_ID: i32 = 2;
 
 /// Identifies the caller that waits for an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Token {
+pub(crate) enum Token {
     /// A producer: its number, and the payload.
     Producer(usize, u64),
     /// The coordinator, which looks at the high watermark itself.
@@ -47,7 +47,7 @@ pub enum Token {
 
 /// A consumer that waits for bytes.
 #[derive(Clone, Debug, Default)]
-pub struct Wait(pub Rc<Cell<bool>>);
+pub(crate) struct Wait(pub Rc<Cell<bool>>);
 
 impl FetchWait for Wait {
     fn on_readable(&self, bytes: u64) -> bool {
@@ -64,7 +64,7 @@ impl FetchWait for Wait {
 
 /// A running node.
 #[derive(Debug)]
-pub struct Node {
+pub(crate) struct Node {
     pub partitions: BTreeMap<Tp, Partition<Token, Wait>>,
     pub shard: Option<GroupShard>,
     /// A coordinator that waits for the high watermark before it may be asked.
@@ -76,19 +76,19 @@ pub struct Node {
     pub was_clean: bool,
 }
 
-pub fn dir_of(tp: &Tp) -> PathBuf {
+pub(crate) fn dir_of(tp: &Tp) -> PathBuf {
     Path::new(LOG_DIR).join(log_dir_name(&tp.0, tp.1))
 }
 
 /// Makes the log directory.
-pub fn make_log_dir(disk: &Disk) -> Run {
+pub(crate) fn make_log_dir(disk: &Disk) -> Run {
     disk.create_dir_all(Path::new(LOG_DIR))?;
     disk.sync_dir(Path::new("/"))?;
     Ok(())
 }
 
 /// Scans the log directory and starts the log manager. The logs are opened by [`open_partition`].
-pub fn start(disk: &Disk, cache_bytes: usize, controller: Option<ControllerCore>) -> Run<(Node, Found)> {
+pub(crate) fn start(disk: &Disk, cache_bytes: usize, controller: Option<ControllerCore>) -> Run<(Node, Found)> {
     let scan = scan_log_dir(disk, Path::new(LOG_DIR)).map_err(super::Stop::disk)?;
     let (mut logs, found) = LogManager::start(disk, [(Path::new(LOG_DIR), Some(&scan))])?;
     first_error(logs.enter(disk))?;
@@ -105,12 +105,12 @@ pub fn start(disk: &Disk, cache_bytes: usize, controller: Option<ControllerCore>
 }
 
 /// Returns the first error of any log directory. Such an error ends the process.
-pub fn first_error(failed: ByDirectory<StorageError>) -> Run {
+pub(crate) fn first_error(failed: ByDirectory<StorageError>) -> Run {
     failed.into_values().next().map_or(Ok(()), |error| Err(error.into()))
 }
 
 /// Opens or creates a log, checks it against the model, and makes this node the partition's leader.
-pub fn open_partition(
+pub(crate) fn open_partition(
     node: &mut Node,
     disk: &Disk,
     topic: &mut Topic,
@@ -151,7 +151,7 @@ pub fn open_partition(
 }
 
 /// The parameters for opening the log of a local partition.
-pub struct Place<'a> {
+pub(crate) struct Place<'a> {
     pub name: &'a Tp,
     pub topic_id: Uuid,
     pub config: LogConfig,
@@ -167,7 +167,7 @@ pub struct Place<'a> {
 
 impl Place<'_> {
     /// Opens or creates the partition's log.
-    pub fn open<D: Storage + Clone + 'static>(
+    pub(crate) fn open<D: Storage + Clone + 'static>(
         &mut self,
         logs: &mut LogManager,
         disk: &D,
@@ -207,7 +207,7 @@ impl Place<'_> {
 }
 
 /// Removes a partition from the checkpoint files after its directory has been renamed.
-pub fn settle_gone(
+pub(crate) fn settle_gone(
     logs: &mut LogManager,
     disk: &dyn Storage,
     directory: usize,
@@ -230,7 +230,7 @@ fn truncate_old_formats(disk: &Disk, tp: &Tp) -> Run {
 
 /// Builds messages from offset 0 on, as Kafka wrote them before 0.11: of format 0, then of format 1, each alone or
 /// several in a compressed set.
-pub fn old_messages(rng: &mut Rng, time: i64) -> Vec<Vec<u8>> {
+pub(crate) fn old_messages(rng: &mut Rng, time: i64) -> Vec<Vec<u8>> {
     let (mut out, mut offset) = (Vec::new(), 0);
     for n in 0..8 + rng.below(16) as usize {
         let magic = u8::from(n >= 6);
@@ -259,7 +259,7 @@ pub fn old_messages(rng: &mut Rng, time: i64) -> Vec<Vec<u8>> {
 }
 
 /// Tells a partition that it leads, or continues to lead with a changed ISR.
-pub fn lead(partition: &mut Partition<Token, Wait>, topic: &mut Topic, now: Now) -> Run<super::world::Done> {
+pub(crate) fn lead(partition: &mut Partition<Token, Wait>, topic: &mut Topic, now: Now) -> Run<super::world::Done> {
     topic.partition_epoch += 1;
     let leadership = Leadership {
         epoch: topic.epoch,
@@ -272,7 +272,7 @@ pub fn lead(partition: &mut Partition<Token, Wait>, topic: &mut Topic, now: Now)
 
 impl Node {
     /// Writes the given checkpoint files, as a broker does periodically.
-    pub fn checkpoint(&mut self, disk: &Disk, which: &[Checkpoint], bug: Option<Bug>) -> Run {
+    pub(crate) fn checkpoint(&mut self, disk: &Disk, which: &[Checkpoint], bug: Option<Bug>) -> Run {
         let logs = || self.partitions.iter().map(|(tp, partition)| (tp, 0, partition.log()));
         let too_high = bug == Some(Bug::RecoveryPointTooHigh);
         first_error(self.logs.checkpoint(disk, which, |checkpoint| match checkpoint {
@@ -285,7 +285,7 @@ impl Node {
 }
 
 /// Called before a log is truncated to `offset`.
-pub fn begin_truncation(
+pub(crate) fn begin_truncation(
     logs: &mut LogManager,
     disk: &dyn Storage,
     directory: usize,
@@ -297,12 +297,12 @@ pub fn begin_truncation(
 }
 
 /// Called after the truncation has been synced to disk.
-pub fn end_truncation(logs: &mut LogManager, disk: &dyn Storage, truncation: Truncation) -> Run {
+pub(crate) fn end_truncation(logs: &mut LogManager, disk: &dyn Storage, truncation: Truncation) -> Run {
     first_error(logs.end_truncation(disk, truncation, &BTreeSet::new()))
 }
 
 /// The logs that are not in service.
-pub struct Rest {
+pub(crate) struct Rest {
     /// The indexes of the offline log directories.
     pub offline: BTreeSet<usize>,
     /// Logs that are not open.
@@ -319,7 +319,7 @@ impl Default for Rest {
 
 impl Rest {
     /// Returns the offsets to checkpoint, for both the unopened logs and the open `logs` (name, directory index, log).
-    pub fn with<'a>(
+    pub(crate) fn with<'a>(
         &self,
         logs: impl Iterator<Item = (&'a Tp, usize, &'a Log)>,
         checkpoint: Checkpoint,
@@ -366,7 +366,7 @@ impl Logs for Closing<'_> {
 }
 
 /// Closes all logs; an error if they are not closed cleanly.
-pub fn close_logs(
+pub(crate) fn close_logs(
     manager: &mut LogManager,
     disk: &dyn Storage,
     logs: Vec<(&Tp, usize, &mut Log)>,
@@ -381,7 +381,7 @@ pub fn close_logs(
 }
 
 /// Stops cleanly.
-pub fn close(node: &mut Node, disk: &Disk, topics: &mut BTreeMap<Tp, Topic>, now: Now) -> Run {
+pub(crate) fn close(node: &mut Node, disk: &Disk, topics: &mut BTreeMap<Tp, Topic>, now: Now) -> Run {
     if let Some(controller) = &mut node.controller {
         controller.close(now)?;
     }
@@ -398,6 +398,6 @@ pub fn close(node: &mut Node, disk: &Disk, topics: &mut BTreeMap<Tp, Topic>, now
 }
 
 /// Records in the model that all records below `point` are synced to disk.
-pub fn flushed_to(model: &mut ModelLog, point: i64) {
+pub(crate) fn flushed_to(model: &mut ModelLog, point: i64) {
     model.flushed = model.flushed.max(point);
 }

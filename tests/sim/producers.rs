@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 
 /// A batch that has not been acknowledged.
 #[derive(Clone, Debug)]
-pub struct Sent {
+pub(crate) struct Sent {
     pub batch: Bytes,
     pub key: u64,
     first_seq: i32,
@@ -28,7 +28,7 @@ pub struct Sent {
 
 /// One producer, for one partition.
 #[derive(Debug)]
-pub struct Producer {
+pub(crate) struct Producer {
     number: usize,
     tp: Tp,
     /// Whether the producer's topic has been deleted.
@@ -51,7 +51,7 @@ pub struct Producer {
 const MAX_INFLIGHT: usize = 4;
 
 impl Producer {
-    pub fn new(number: usize, tp: Tp, rng: &mut Rng) -> Producer {
+    pub(crate) fn new(number: usize, tp: Tp, rng: &mut Rng) -> Producer {
         let idempotent = !rng.one_in(4);
         let acks = if idempotent || rng.one_in(2) { Acks::All } else { Acks::Leader };
         // Some producers start just before their sequence number wraps around.
@@ -75,14 +75,14 @@ impl Producer {
     }
 
     /// Stops the producer and drops its in-flight batches if it writes to the deleted partition `tp`.
-    pub fn retire(&mut self, tp: &Tp) {
+    pub(crate) fn retire(&mut self, tp: &Tp) {
         if self.tp == *tp {
             self.retired = true;
             self.inflight.clear();
         }
     }
 
-    pub fn is_retired(&self) -> bool {
+    pub(crate) fn is_retired(&self) -> bool {
         self.retired
     }
 
@@ -135,7 +135,7 @@ impl Producer {
 
 impl World {
     /// One or several producers of a partition send, each one or several batches, in one go.
-    pub fn produce(&mut self) -> Run {
+    pub(crate) fn produce(&mut self) -> Run {
         self.append_owed()?;
         let tp = self.random_tp();
         let of_topic: Vec<usize> =
@@ -173,7 +173,7 @@ impl World {
     }
 
     /// A producer without a response resends all its batches in order.
-    pub fn retry(&mut self) -> Run {
+    pub(crate) fn retry(&mut self) -> Run {
         let n = self.rng.below(self.producers.len() as u64) as usize;
         self.send_again(n)
     }
@@ -196,7 +196,7 @@ impl World {
     }
 
     /// Retries a producer's unacknowledged batches up to four times.
-    pub fn send_all(&mut self, n: usize) -> Run {
+    pub(crate) fn send_all(&mut self, n: usize) -> Run {
         for _ in 0..4 {
             if self.producers[n].retired {
                 break;
@@ -250,7 +250,7 @@ impl World {
     }
 
     /// Delivers responses to producers, and loses some of them.
-    pub fn on_done(&mut self, tp: &Tp, done: Done) -> Run {
+    pub(crate) fn on_done(&mut self, tp: &Tp, done: Done) -> Run {
         let mut broken = None;
         for (token, result) in done {
             let Token::Producer(n, key) = token else { continue };

@@ -23,12 +23,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// Topic and partition.
-pub type Tp = (String, i32);
+pub(crate) type Tp = (String, i32);
 /// Completed appends and their results.
-pub type Done = Vec<(Token, AppendResult)>;
+pub(crate) type Done = Vec<(Token, AppendResult)>;
 
 /// All counted events. A full run fails if one of them never happens.
-pub const EVERYTHING: &[&str] = &[
+pub(crate) const EVERYTHING: &[&str] = &[
     "ack",
     "ack of a duplicate",
     "append",
@@ -102,7 +102,7 @@ pub const EVERYTHING: &[&str] = &[
 
 /// A partition, its configuration, and what is known about it outside the node.
 #[derive(Debug)]
-pub struct Topic {
+pub(crate) struct Topic {
     pub tp: Tp,
     pub id: Uuid,
     pub config: LogConfig,
@@ -124,7 +124,7 @@ pub struct Topic {
 }
 
 impl Topic {
-    pub fn new(name: &str, partition: i32, config: LogConfig, replicated: bool) -> Topic {
+    pub(crate) fn new(name: &str, partition: i32, config: LogConfig, replicated: bool) -> Topic {
         let replicas = if replicated { vec![NODE_ID, OTHER_ID] } else { vec![NODE_ID] };
         let tp = (name.to_owned(), partition);
         Topic {
@@ -147,7 +147,7 @@ impl Topic {
     }
 
     /// Whether the other replica is in sync.
-    pub fn other_in_sync(&self) -> bool {
+    pub(crate) fn other_in_sync(&self) -> bool {
         self.isr.contains(&OTHER_ID)
     }
 }
@@ -165,7 +165,7 @@ struct Faults {
 
 /// The complete state of one simulated run.
 #[derive(Debug)]
-pub struct World {
+pub(crate) struct World {
     pub rng: Rng,
     pub bug: Option<Bug>,
     pub disk: Disk,
@@ -195,7 +195,7 @@ pub struct World {
 }
 
 impl World {
-    pub fn new(seed: u64, bug: Option<Bug>) -> World {
+    pub(crate) fn new(seed: u64, bug: Option<Bug>) -> World {
         let mut rng = Rng::from_seed(seed ^ 0x5eed);
         let mut topics = BTreeMap::new();
         let offsets_tp = (CONSUMER_OFFSETS_TOPIC.to_owned(), 0);
@@ -283,7 +283,7 @@ impl World {
 
     /// Runs `steps`, and checks that everything that was sent is stored in the end. `stop` gives the disk operation at
     /// which the node crashes, and whether the power fails too. Returns the number of disk operations.
-    pub fn run_script(&mut self, steps: &[fn(&mut World) -> Run], stop: Option<(u64, bool)>) -> Result<u64, String> {
+    pub(crate) fn run_script(&mut self, steps: &[fn(&mut World) -> Run], stop: Option<(u64, bool)>) -> Result<u64, String> {
         if let Some((op, power)) = stop {
             self.disk.sim.stop_at(op);
             self.power = Some(power);
@@ -305,7 +305,7 @@ impl World {
     }
 
     /// Runs random events, then ends the faults and checks that everything recovers.
-    pub fn run(&mut self, events: u32) -> Result<(), String> {
+    pub(crate) fn run(&mut self, events: u32) -> Result<(), String> {
         self.guarded(World::boot)?;
         for _ in 0..events {
             self.steps += 1;
@@ -315,49 +315,49 @@ impl World {
         self.heal()
     }
 
-    pub fn trace(&self) -> u64 {
+    pub(crate) fn trace(&self) -> u64 {
         self.trace
     }
 
-    pub fn seen(&self) -> BTreeMap<&'static str, u64> {
+    pub(crate) fn seen(&self) -> BTreeMap<&'static str, u64> {
         self.seen.clone()
     }
 
-    pub fn saw(&mut self, what: &'static str) {
+    pub(crate) fn saw(&mut self, what: &'static str) {
         *self.seen.entry(what).or_default() += 1;
         self.note(what);
     }
 
     /// Adds to the trace.
-    pub fn note(&mut self, what: &str) {
+    pub(crate) fn note(&mut self, what: &str) {
         self.trace = self.trace.rotate_left(5) ^ hash(what.as_bytes());
         if self.print {
             println!("{:5} {what}", self.steps);
         }
     }
 
-    pub fn topic(&mut self, tp: &Tp) -> &mut Topic {
+    pub(crate) fn topic(&mut self, tp: &Tp) -> &mut Topic {
         self.topics.get_mut(tp).expect("a topic of the simulation")
     }
 
     /// Returns the open replica of a partition, or an error if there is none.
-    pub fn replica(&mut self, tp: &Tp) -> Run<&mut Partition<Token, Wait>> {
+    pub(crate) fn replica(&mut self, tp: &Tp) -> Run<&mut Partition<Token, Wait>> {
         self.node.as_mut().and_then(|n| n.partitions.get_mut(tp)).ok_or_else(|| Stop::disk("the node is not running"))
     }
 
-    pub fn random_tp(&mut self) -> Tp {
+    pub(crate) fn random_tp(&mut self) -> Tp {
         let n = self.rng.below(self.topics.len() as u64) as usize;
         self.topics.keys().nth(n).expect("there are topics").clone()
     }
 
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.faults.full
     }
 
     // ---- crashes ----
 
     /// Runs `action`, and restarts the node if an injected disk fault interrupts it.
-    pub fn guarded(&mut self, action: fn(&mut World) -> Run) -> Result<(), String> {
+    pub(crate) fn guarded(&mut self, action: fn(&mut World) -> Run) -> Result<(), String> {
         let result = action(self);
         match result {
             Err(Stop::Violation(what)) => return Err(format!("step {}: {what}", self.steps)),
@@ -396,7 +396,7 @@ impl World {
     }
 
     /// Crashes the node. A power failure also loses everything that was not synced.
-    pub fn die(&mut self, power: bool) {
+    pub(crate) fn die(&mut self, power: bool) {
         self.saw(if power { "crash: power" } else { "crash: killed" });
         self.node = None;
         self.flushes.clear();
@@ -497,7 +497,7 @@ impl World {
     }
 
     /// Stops the node cleanly and starts it again.
-    pub fn clean_restart(&mut self) -> Run {
+    pub(crate) fn clean_restart(&mut self) -> Run {
         self.disk.sim.set_capacity(None);
         self.faults.full = false;
         self.unload_coordinator()?;
@@ -540,7 +540,7 @@ impl World {
     // ---- appends and their effects ----
 
     /// Appends batches, and updates the model from the log.
-    pub fn append(&mut self, tp: &Tp, works: Vec<PartitionAppend<Token>>) -> Run<Done> {
+    pub(crate) fn append(&mut self, tp: &Tp, works: Vec<PartitionAppend<Token>>) -> Run<Done> {
         let now = self.now;
         let batches: Vec<_> = works.iter().flat_map(|w| &w.batches).map(|b| (b.header, b.records.clone())).collect();
         for (header, records) in batches {
@@ -560,7 +560,7 @@ impl World {
     }
 
     /// Reads the log from offset `from`, and adds its batches to the model.
-    pub fn take_in(&mut self, tp: &Tp, from: i64) -> Run {
+    pub(crate) fn take_in(&mut self, tp: &Tp, from: i64) -> Run {
         let replica = self.replica(tp)?;
         let end = replica.log().log_end_offset();
         let new = read_batches(&replica.log_mut().snapshot(), from, end, 1 << 20)?;
@@ -574,7 +574,7 @@ impl World {
     }
 
     /// Takes a log's effects: flushes are carried out later, unless a response waits for them.
-    pub fn drain_effects(&mut self, tp: &Tp) -> Run {
+    pub(crate) fn drain_effects(&mut self, tp: &Tp) -> Run {
         let effects = self.replica(tp)?.log_mut().take_effects();
         for effect in effects {
             match effect {
@@ -586,7 +586,7 @@ impl World {
         Ok(())
     }
 
-    pub fn flush(&mut self, tp: &Tp, request: &FlushRequest) -> Run {
+    pub(crate) fn flush(&mut self, tp: &Tp, request: &FlushRequest) -> Run {
         if self.bug != Some(Bug::FlushForgotten) {
             request.run()?;
         }
@@ -603,7 +603,7 @@ impl World {
         Ok(())
     }
 
-    pub fn run_a_flush(&mut self) -> Run {
+    pub(crate) fn run_a_flush(&mut self) -> Run {
         if self.flushes.is_empty() {
             return Ok(());
         }
@@ -664,14 +664,14 @@ impl World {
         }
     }
 
-    pub fn checkpoint_marks(&mut self) -> Run {
+    pub(crate) fn checkpoint_marks(&mut self) -> Run {
         let Some(node) = &mut self.node else { return Ok(()) };
         node.checkpoint(&self.disk, &[Checkpoint::HighWatermark], None)?;
         self.saw("checkpoint of high watermarks");
         Ok(())
     }
 
-    pub fn checkpoint_logs(&mut self) -> Run {
+    pub(crate) fn checkpoint_logs(&mut self) -> Run {
         let Some(node) = &mut self.node else { return Ok(()) };
         node.checkpoint(&self.disk, &[Checkpoint::LogStart, Checkpoint::RecoveryPoint], self.bug)?;
         self.saw("checkpoint of logs");
@@ -679,7 +679,7 @@ impl World {
     }
 
     /// Lets time pass, and does what is due.
-    pub fn pass_time(&mut self) -> Run {
+    pub(crate) fn pass_time(&mut self) -> Run {
         let most = if self.rng.one_in(12) { 15_000 } else { 1_500 };
         let ms = self.rng.below(most);
         self.now = self.now.plus_ms(ms);
@@ -793,7 +793,7 @@ fn dir_bytes(disk: &Disk, tp: &Tp) -> u64 {
 }
 
 /// Returns a random configuration, with limits small enough to be reached in a few hundred events.
-pub fn random_config(rng: &mut Rng, flush: bool, internal: bool) -> LogConfig {
+pub(crate) fn random_config(rng: &mut Rng, flush: bool, internal: bool) -> LogConfig {
     LogConfig {
         segment_bytes: 1_500 + rng.below(4_000) as u32,
         index_interval_bytes: 1 + rng.below(600) as u32,

@@ -29,7 +29,7 @@ const CLIENT_ID: &str = "ottla-ui";
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 /// Sends `request` to `broker` on behalf of `caller`. Address a controller request to this node, which forwards it.
-pub async fn ask<R: Request>(
+pub(crate) async fn ask<R: Request>(
     node: &Arc<Node>,
     caller: &Caller,
     broker: i32,

@@ -33,7 +33,7 @@ pub(crate) struct Candidates<'a> {
 }
 
 impl<'a> Deliveries<'a> {
-    pub fn new(nodes: impl IntoIterator<Item = &'a History>) -> Deliveries<'a> {
+    pub(crate) fn new(nodes: impl IntoIterator<Item = &'a History>) -> Deliveries<'a> {
         let mut all = Deliveries { nodes: Vec::from_iter(nodes), ..Deliveries::default() };
         let mut readings = Vec::from_iter(all.nodes.iter().flat_map(|node| &node.readings));
         let mut resumptions = Vec::from_iter(all.nodes.iter().flat_map(|node| &node.resumptions));
@@ -49,21 +49,21 @@ impl<'a> Deliveries<'a> {
         all
     }
 
-    pub fn resumptions(&self, group: &str, period: Range<Stamp>) -> &[&'a Resumption] {
+    pub(crate) fn resumptions(&self, group: &str, period: Range<Stamp>) -> &[&'a Resumption] {
         within(self.by_group.get(group).map_or(&[], Vec::as_slice), period, |it| it.at)
     }
 
     /// Returns the readings that began in the period.
-    pub fn readings(&self, partition: &'a TopicPartition, client_id: &'a str, period: Range<Stamp>) -> &[&'a Reading] {
+    pub(crate) fn readings(&self, partition: &'a TopicPartition, client_id: &'a str, period: Range<Stamp>) -> &[&'a Reading] {
         within(self.by_client.get(&(partition, client_id)).map_or(&[], |it| it.readings.as_slice()), period, |it| it.at)
     }
 
-    pub fn readings_after(&self, resumption: &'a Resumption) -> &[&'a Reading] {
+    pub(crate) fn readings_after(&self, resumption: &'a Resumption) -> &[&'a Reading] {
         self.readings(&resumption.partition, &resumption.client_id, resumption.at..Stamp::MAX)
     }
 
     /// Returns `None` if the client has not begun to fetch since.
-    pub fn candidates(&self, own: &'a Resumption) -> Option<Candidates<'_>> {
+    pub(crate) fn candidates(&self, own: &'a Resumption) -> Option<Candidates<'_>> {
         let later = self.readings_after(own);
         let of_client = self.by_client.get(&(&own.partition, own.client_id.as_str()))?;
         let first = later.first()?;
@@ -82,13 +82,13 @@ impl<'a> Deliveries<'a> {
     }
 
     /// Returns how the client found the reading's first offset, or `None` if ListOffsets did not return that offset.
-    pub fn origin(&self, reading: &Reading) -> Option<Origin> {
+    pub(crate) fn origin(&self, reading: &Reading) -> Option<Origin> {
         let key = (reading.client_id.clone(), reading.partition.clone(), reading.first_offset);
         self.nodes.iter().filter_map(|node| node.listings.get(&key)).max().copied()
     }
 
     /// Returns the offsets from where the group resumed after the eviction, up to where the member had been.
-    pub fn redelivered(&self, eviction: &'a Eviction) -> BTreeMap<&'a TopicPartition, Range<i64>> {
+    pub(crate) fn redelivered(&self, eviction: &'a Eviction) -> BTreeMap<&'a TopicPartition, Range<i64>> {
         let mut found = BTreeMap::new();
         for &resumption in self.resumptions(&eviction.group, eviction.at..eviction.until) {
             let partition = &resumption.partition;

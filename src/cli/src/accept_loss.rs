@@ -18,7 +18,7 @@ Exit codes:
 
 #[derive(Debug, Args)]
 #[command(after_long_help = AFTER_HELP, override_usage = USAGE)]
-pub struct AcceptLossArguments {
+pub(crate) struct AcceptLossArguments {
     /// Connect to these brokers.
     ///
     /// Separate the addresses with commas.
@@ -46,7 +46,7 @@ pub struct AcceptLossArguments {
     yes: bool,
 }
 
-pub fn run(given: AcceptLossArguments) -> ExitCode {
+pub(crate) fn run(given: AcceptLossArguments) -> ExitCode {
     let AcceptLossArguments { bootstrap_server, command_config, topic, partition, yes } = given;
     accept_loss::run(&Options { bootstrap_server, command_config, topic, partition, is_confirmed: yes })
 }

@@ -32,7 +32,7 @@ Use `ottla help COMMAND` for the options of a command or a tool.";
 #[derive(Debug, Parser)]
 #[command(name = "ottla", version = VERSION, after_long_help = AFTER_HELP, args_conflicts_with_subcommands = true)]
 #[command(override_usage = "ottla [server.properties] [OPTIONS]\n       ottla <COMMAND>")]
-pub struct Arguments {
+pub(crate) struct Arguments {
     #[command(subcommand)]
     pub command: Option<Command>,
 
@@ -41,7 +41,7 @@ pub struct Arguments {
 }
 
 #[derive(Debug, Subcommand)]
-pub enum Command {
+pub(crate) enum Command {
     /// Run a command with its own temporary broker.
     ///
     /// This starts an ephemeral broker on a free port, runs the command with KAFKA_BOOTSTRAP_SERVERS set, and stops the
@@ -115,7 +115,7 @@ pub enum Command {
 
 /// Arguments that are passed unchanged to the parser of `kafka-storage`.
 #[derive(Debug, Args)]
-pub struct StorageArguments {
+pub(crate) struct StorageArguments {
     #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGUMENTS")]
     pub arguments: Vec<String>,
 }

@@ -21,7 +21,7 @@ const RATE_MIN: u64 = 1024;
 
 #[derive(Debug, Args)]
 #[command(after_long_help = AFTER_HELP)]
-pub struct BalanceArguments {
+pub(crate) struct BalanceArguments {
     /// Connect to these brokers.
     ///
     /// Separate the addresses with commas.
@@ -96,7 +96,7 @@ pub struct BalanceArguments {
     stall_timeout: u32,
 }
 
-pub fn run(given: BalanceArguments) -> ExitCode {
+pub(crate) fn run(given: BalanceArguments) -> ExitCode {
     let options = Options {
         bootstrap_server: given.bootstrap_server,
         command_config: given.command_config,
@@ -112,7 +112,7 @@ pub fn run(given: BalanceArguments) -> ExitCode {
     balance::run(&options, Policy { rebalance: given.rebalance, allow_fewer_racks: given.allow_fewer_racks })
 }
 
-pub fn rate(text: &str) -> Result<u64, &'static str> {
+pub(crate) fn rate(text: &str) -> Result<u64, &'static str> {
     let units = [(['K', 'k'], 1 << 10), (['M', 'm'], 1 << 20), (['G', 'g'], 1 << 30)];
     let with_unit = units.into_iter().find_map(|(letters, unit)| Some((text.strip_suffix(letters)?, unit)));
     let (digits, unit) = with_unit.unwrap_or((text, 1));

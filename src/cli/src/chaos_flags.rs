@@ -7,12 +7,12 @@ use ottla_chaos::{Kinds, Settings};
 
 const SEED_VARIABLE: &str = "OTTLA_CHAOS";
 const KINDS_VARIABLE: &str = "OTTLA_CHAOS_ONLY";
-pub const REPORT_PATH: &str = "/control/chaos";
+pub(crate) const REPORT_PATH: &str = "/control/chaos";
 /// Random seeds are short, because people type them.
 const RANDOM_SEED_MAX: u64 = 999_999;
 
 #[derive(Clone, Debug, Default, Args)]
-pub struct ChaosArguments {
+pub(crate) struct ChaosArguments {
     /// Inject faults that clients should survive.
     ///
     /// SEED is a number that selects the faults, and is random by default. With --strict, they include Kafka's races.
@@ -32,7 +32,7 @@ pub struct ChaosArguments {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub(crate) enum Error {
     #[error("a seed is a number from 1 to 4294967295")]
     Seed,
     #[error("OTTLA_CHAOS is {0:?}: expected true, false, or a seed from 1 to 4294967295")]
@@ -51,12 +51,12 @@ pub enum Error {
 
 impl ChaosArguments {
     /// Acts as if `--chaos` had been given.
-    pub fn enable(&mut self) {
+    pub(crate) fn enable(&mut self) {
         self.chaos = Some(self.chaos.flatten());
     }
 
     /// Combines the options with their variables. If neither has a seed, each call picks another one.
-    pub fn settings(&self, strict: bool, variable: impl Fn(&str) -> Option<String>) -> Result<Option<Settings>, Error> {
+    pub(crate) fn settings(&self, strict: bool, variable: impl Fn(&str) -> Option<String>) -> Result<Option<Settings>, Error> {
         let (switch, inherited_seed) = match variable(SEED_VARIABLE) {
             None => (None, None),
             Some(text) => match &*text.to_lowercase() {
@@ -95,7 +95,7 @@ fn parse_seed(text: &str) -> Result<u32, Error> {
 }
 
 /// Rejects settings under which no fault could happen.
-pub fn check_nodes(settings: Option<Settings>, nodes: u16) -> Result<(), Error> {
+pub(crate) fn check_nodes(settings: Option<Settings>, nodes: u16) -> Result<(), Error> {
     match settings {
         Some(Settings { kinds, .. }) if nodes == 1 && kinds.needs_cluster() => Err(Error::SingleNode(kinds)),
         _ => Ok(()),
@@ -103,12 +103,12 @@ pub fn check_nodes(settings: Option<Settings>, nodes: u16) -> Result<(), Error> 
 }
 
 /// Returns the options that give the same settings to a process that inherits this one's variables.
-pub fn arguments(Settings { seed, kinds }: Settings, strict: bool) -> Vec<String> {
+pub(crate) fn arguments(Settings { seed, kinds }: Settings, strict: bool) -> Vec<String> {
     let needs_kinds = kinds != implied_kinds(strict) || std::env::var_os(KINDS_VARIABLE).is_some();
     std::iter::once(format!("--chaos={seed}")).chain(needs_kinds.then(|| format!("--chaos-only={kinds}"))).collect()
 }
 
-pub fn variables(Settings { seed, kinds }: Settings) -> [(&'static str, String); 2] {
+pub(crate) fn variables(Settings { seed, kinds }: Settings) -> [(&'static str, String); 2] {
     // Implied races are not named, because a test's own broker that turns strict mode off would reject them.
     let excluded = implied_kinds(true).without(kinds).names();
     let is_mostly_implied =
@@ -121,14 +121,14 @@ pub fn variables(Settings { seed, kinds }: Settings) -> [(&'static str, String);
 }
 
 /// Returns the 7 of `--chaos 7`, which would otherwise be taken for a file or a command.
-pub fn detached_seed(words: &[String]) -> Option<u64> {
+pub(crate) fn detached_seed(words: &[String]) -> Option<u64> {
     let options = words.windows(2).take_while(|pair| pair[0] != "--");
     options.filter(|pair| pair[0] == "--chaos").find_map(|pair| pair[1].parse().ok())
 }
 
 /// Logs how to use a node's chaos. Unusable kinds are no error here, because a test's own node may have inherited them
 /// from `ottla run --nodes 3`.
-pub fn log_usage(Settings { seed, kinds }: Settings, has_peers: bool) {
+pub(crate) fn log_usage(Settings { seed, kinds }: Settings, has_peers: bool) {
     tracing::info!(
         target: "kafka.Kafka$",
         "The chaos report is at {REPORT_PATH} on the admin listener. To use this seed again, pass --chaos={seed} or set {SEED_VARIABLE}={seed}"

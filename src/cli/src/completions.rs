@@ -16,13 +16,13 @@ Add the line for your shell to its startup file:
 
 #[derive(Debug, Args)]
 #[command(after_long_help = AFTER_HELP)]
-pub struct CompletionsArguments {
+pub(crate) struct CompletionsArguments {
     /// The shell that will run the script.
     shell: Shell,
 }
 
 /// Prints the script for the tree of commands at `root`.
-pub fn run(given: &CompletionsArguments, root: Command) -> ExitCode {
+pub(crate) fn run(given: &CompletionsArguments, root: Command) -> ExitCode {
     match io::stdout().write_all(&script(given.shell, root)) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
             eprintln!("ottla: cannot write the completion script: {error}");

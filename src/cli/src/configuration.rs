@@ -9,7 +9,7 @@ use std::process::ExitCode;
 
 /// Where a node's configuration comes from.
 #[derive(Debug, Args)]
-pub struct Configuration {
+pub(crate) struct Configuration {
     /// A Kafka server.properties file.
     ///
     /// Without it, a single node listens on localhost:9092, and stores its data in ottla-logs in the user's state
@@ -29,7 +29,7 @@ pub struct Configuration {
 }
 
 impl Configuration {
-    pub fn options(self) -> Options {
+    pub(crate) fn options(self) -> Options {
         Options {
             properties: self.properties,
             overrides: self.overrides,
@@ -42,11 +42,11 @@ impl Configuration {
 
 /// Returns options that ignore `KAFKA_*` variables, as Kafka's scripts do. In Kafka's images, the entry point converts
 /// those variables to a file by its own rules.
-pub fn script_options() -> Options {
+pub(crate) fn script_options() -> Options {
     Options { environment: environment::variables(), ignores_variables: true, ..Options::default() }
 }
 
-pub fn print_verdict(options: &Options) -> ExitCode {
+pub(crate) fn print_verdict(options: &Options) -> ExitCode {
     let (mut verdict, warnings) = logging::warnings_of(|| ottla_broker::boot::check(options));
     warnings.iter().for_each(|warning| verdict.add_warning(warning));
     // If the pipe is closed, the exit code still reports the verdict.
@@ -54,7 +54,7 @@ pub fn print_verdict(options: &Options) -> ExitCode {
     if verdict.can_move() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-pub fn print_config(options: &Options) -> ExitCode {
+pub(crate) fn print_config(options: &Options) -> ExitCode {
     match ottla_broker::boot::explain_config(options) {
         Ok((values, warnings)) => {
             let mut out = io::stdout().lock();

@@ -26,7 +26,7 @@ Exit codes:
 #[command(after_long_help = AFTER_HELP, override_usage = USAGE)]
 #[command(group(ArgGroup::new("masks").args(["mask_all", "mask", "mask_in"]).multiple(true)))]
 #[command(group(ArgGroup::new("named_masks").args(["mask", "mask_in"]).multiple(true)))]
-pub struct CopyArguments {
+pub(crate) struct CopyArguments {
     /// Connect to these brokers.
     ///
     /// Separate the addresses with commas.
@@ -147,7 +147,7 @@ pub struct CopyArguments {
     to: PathBuf,
 }
 
-pub fn run(given: CopyArguments) -> ExitCode {
+pub(crate) fn run(given: CopyArguments) -> ExitCode {
     let topic_masks = given.mask_in.as_chunks().0.iter().map(topic_mask).collect::<Result<_, _>>();
     let options = Options {
         topic_masks: topic_masks.unwrap_or_else(|error| error.exit()),

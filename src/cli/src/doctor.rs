@@ -20,7 +20,7 @@ Exit codes:
 
 #[derive(Debug, Args)]
 #[command(after_long_help = AFTER_HELP)]
-pub struct DoctorArguments {
+pub(crate) struct DoctorArguments {
     /// Connect to these brokers.
     ///
     /// Separate the addresses with commas. The default is bootstrap.servers in the --command-config file, then
@@ -73,7 +73,7 @@ enum Cause {
     Failed,
 }
 
-pub fn run(given: DoctorArguments) -> ExitCode {
+pub(crate) fn run(given: DoctorArguments) -> ExitCode {
     let DoctorArguments { bootstrap_server, command_config, admin_url, json, allow_incomplete, interval, timeout } =
         given;
     let bootstrap_server = match bootstrap_server.map_or_else(|| find_address(command_config.as_deref()), Ok) {

@@ -6,13 +6,13 @@
 use clap::{Arg, Command};
 
 /// The exit code for a wrong command line.
-pub const USAGE_ERROR: u8 = 2;
+pub(crate) const USAGE_ERROR: u8 = 2;
 
 // The headings that several commands share.
-pub use ottla_broker::boot::headings::{DATA, HTTP, LIFECYCLE, TESTING};
-pub const CONFIGURATION: &str = "Configuration";
-pub const CONNECTION: &str = "Connection";
-pub const FAILURES: &str = "Failures";
+pub(crate) use ottla_broker::boot::headings::{DATA, HTTP, LIFECYCLE, TESTING};
+pub(crate) const CONFIGURATION: &str = "Configuration";
+pub(crate) const CONNECTION: &str = "Connection";
+pub(crate) const FAILURES: &str = "Failures";
 
 const COLUMNS_MAX: usize = 100;
 
@@ -89,14 +89,14 @@ const COMMON_OPTIONS: &[Group] = &[
 ];
 
 #[derive(Clone, Copy, Debug)]
-pub enum Layout {
+pub(crate) enum Layout {
     Short,
     Long,
 }
 
 impl Layout {
     /// A `-h` that is not Ottla's, as in `ottla run -- df -h`, is harmless: the layout does not affect parsing.
-    pub fn requested_by(words: &[String]) -> Layout {
+    pub(crate) fn requested_by(words: &[String]) -> Layout {
         match words.iter().map(String::as_str).find(|word| ["-h", "--help"].contains(word)) {
             Some("-h") => Layout::Short,
             _ => Layout::Long,
@@ -105,7 +105,7 @@ impl Layout {
 }
 
 /// Returns the tree of commands with its help in this layout.
-pub fn lay_out(root: Command, layout: Layout) -> Command {
+pub(crate) fn lay_out(root: Command, layout: Layout) -> Command {
     let root = root.max_term_width(COLUMNS_MAX);
     let (root, groups) = match layout {
         Layout::Short => (

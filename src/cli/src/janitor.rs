@@ -13,13 +13,13 @@ const KEEP: &[u8] = b"keep";
 const LINE_BYTES_MAX: u64 = 64;
 
 #[derive(Debug, Args)]
-pub struct JanitorArguments {
+pub(crate) struct JanitorArguments {
     /// The node's --ephemeral-id.
     #[arg(value_name = "ID", value_parser = ephemeral::parse_id)]
     id: String,
 }
 
-pub fn run(arguments: &JanitorArguments) -> ExitCode {
+pub(crate) fn run(arguments: &JanitorArguments) -> ExitCode {
     // A signal to the test's process group, such as Ctrl-C, must not prevent the cleanup. Without the listeners, the
     // janitor still handles every other exit.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

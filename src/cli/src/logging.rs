@@ -99,7 +99,7 @@ impl<S: Subscriber> Layer<S> for Levels {
 }
 
 /// Installs the subscriber for the process, and starts the thread that writes its lines.
-pub fn init() -> io::Result<()> {
+pub(crate) fn init() -> io::Result<()> {
     let understood = std::env::var("OTTLA_LOG").ok().is_none_or(|spec| PROCESS.configure(&spec));
     std::thread::Builder::new().name("log".into()).spawn(|| LINES.write_to(io::stdout()))?;
     let report = std::panic::take_hook();
@@ -130,7 +130,7 @@ impl<S: Subscriber> Layer<S> for Warnings {
 }
 
 /// Runs `work`, and returns the warnings that it has logged on this thread.
-pub fn warnings_of<T>(work: impl FnOnce() -> T) -> (T, Vec<String>) {
+pub(crate) fn warnings_of<T>(work: impl FnOnce() -> T) -> (T, Vec<String>) {
     let (sender, warnings) = mpsc::channel();
     let result = tracing::subscriber::with_default(tracing_subscriber::registry().with(Warnings(sender)), work);
     (result, warnings.try_iter().collect())

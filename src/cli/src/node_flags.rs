@@ -19,7 +19,7 @@ const PER_NODE: &[&str] =
     &["ready-file", "admin-listener", "admin-file", "admin-peer", "schema-registry-file", "ephemeral", "ephemeral-id"];
 
 #[derive(Debug, Default, Args)]
-pub struct NodeFlags {
+pub(crate) struct NodeFlags {
     #[command(flatten)]
     pub options: Options,
 
@@ -42,7 +42,7 @@ impl From<Options> for NodeFlags {
 impl NodeFlags {
     /// Completes `options` with the variables, and with what one flag implies for another. The error is a message for
     /// the user. Call this once, because it may pick a random chaos seed.
-    pub fn resolve(&mut self) -> Result<(), String> {
+    pub(crate) fn resolve(&mut self) -> Result<(), String> {
         let options = &mut self.options;
         for (is_set, name) in options.switches() {
             *is_set = *is_set || is_on(name)?;
@@ -63,20 +63,20 @@ impl NodeFlags {
 
 /// The flags that a command accepts on behalf of the nodes that it starts.
 #[derive(Debug)]
-pub struct Forwarded {
+pub(crate) struct Forwarded {
     pub flags: NodeFlags,
     /// The flags as they were given, each as one word: `--name` or `--name=value`.
     given: Vec<String>,
 }
 
 impl Forwarded {
-    pub fn options(&self) -> &Options {
+    pub(crate) fn options(&self) -> &Options {
         &self.flags.options
     }
 
     /// Returns the flags for a child process with these chaos settings, which inherits the variables and the working
     /// directory. The caller adds the schema registry's address, because it differs from node to node.
-    pub fn arguments(&self, settings: Option<Settings>) -> Vec<String> {
+    pub(crate) fn arguments(&self, settings: Option<Settings>) -> Vec<String> {
         let is_replaced =
             |word: &str| matches!(word.split('=').next(), Some("--chaos" | "--chaos-only" | "--schema-registry"));
         let chaos = settings.into_iter().flat_map(|settings| chaos_flags::arguments(settings, self.options().strict));

@@ -10,7 +10,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 /// Handles `ottla help TOOL`. Clap cannot, because the tools parse their own arguments.
-pub fn run_if_about_tool(words: &[String]) -> Option<ExitCode> {
+pub(crate) fn run_if_about_tool(words: &[String]) -> Option<ExitCode> {
     let tool = match words {
         [first, tool] if first == "help" => tool,
         _ => return None,
@@ -23,7 +23,7 @@ pub fn run_if_about_tool(words: &[String]) -> Option<ExitCode> {
 
 /// Parses the process's arguments, of which `words` is a lossy copy. If there is nothing to run, this prints the help,
 /// the version or the error, and returns the exit code.
-pub fn parse(words: &[String]) -> Result<Arguments, ExitCode> {
+pub(crate) fn parse(words: &[String]) -> Result<Arguments, ExitCode> {
     let mut line: Vec<OsString> = std::env::args_os().collect();
     if words == ["version"] {
         line[1] = "--version".into();

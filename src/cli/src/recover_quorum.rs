@@ -33,7 +33,7 @@ A recovery loses any later changes that the other controllers committed to topic
   - Another controller or broker may have newer metadata. Run this on each, and choose the highest epoch, then end offset.";
 
 #[derive(Debug, Args)]
-pub struct RecoverArguments {
+pub(crate) struct RecoverArguments {
     /// The server.properties of the stopped node.
     #[arg(value_name = "server.properties")]
     properties: Option<PathBuf>,
@@ -95,7 +95,7 @@ struct Node {
     _lock: DirLock,
 }
 
-pub fn run(given: RecoverArguments) -> ExitCode {
+pub(crate) fn run(given: RecoverArguments) -> ExitCode {
     let RecoverArguments { properties, overrides, accept_metadata_loss } = given;
     let options = Options { properties, overrides, environment: crate::environment::variables(), ..Options::default() };
     let storage: Arc<dyn Storage> = Arc::new(DiskStorage::new(SyncMode::Durable));

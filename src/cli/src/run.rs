@@ -15,7 +15,7 @@ mod signals;
 mod ui_on_failure;
 mod variables;
 
-pub use self::arguments::RunArguments;
+pub(crate) use self::arguments::RunArguments;
 use self::broker::Broker;
 use self::command::{killed_by, run_command};
 use self::diagnoses::{Collected, FailOn};
@@ -30,7 +30,7 @@ use std::process::ExitCode;
 const DIAGNOSED: i32 = 124;
 const NO_BROKER: i32 = 125;
 
-pub fn run(mut arguments: RunArguments) -> ExitCode {
+pub(crate) fn run(mut arguments: RunArguments) -> ExitCode {
     if arguments.repeat.is_some() {
         arguments.node.flags.chaos.enable();
     }

@@ -13,10 +13,10 @@ use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-pub const FILE_VARIABLE: &str = "OTTLA_SCHEMA_REGISTRY_FILE";
+pub(crate) const FILE_VARIABLE: &str = "OTTLA_SCHEMA_REGISTRY_FILE";
 
 #[derive(Debug, Args)]
-pub struct FrontArguments {
+pub(crate) struct FrontArguments {
     /// Connect to these brokers.
     ///
     /// Separate the addresses with commas. They must be Ottla brokers, but do not need --schema-registry.
@@ -48,7 +48,7 @@ pub struct FrontArguments {
     strict: bool,
 }
 
-pub fn run(arguments: &FrontArguments) -> ExitCode {
+pub(crate) fn run(arguments: &FrontArguments) -> ExitCode {
     let forget_ready = || arguments.ready_file.iter().for_each(|path| drop(ottla_os::file::remove(path)));
     forget_ready();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

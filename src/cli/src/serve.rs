@@ -13,7 +13,7 @@ use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 
 #[derive(Debug, Args)]
-pub struct NodeArguments {
+pub(crate) struct NodeArguments {
     #[command(flatten)]
     pub configuration: Configuration,
 
@@ -33,7 +33,7 @@ pub struct NodeArguments {
     stop_with_stdin: bool,
 }
 
-pub fn run_with_arguments(mut arguments: NodeArguments) -> ExitCode {
+pub(crate) fn run_with_arguments(mut arguments: NodeArguments) -> ExitCode {
     if arguments.stop_with_parent && !stop_with_parent() {
         return ExitCode::FAILURE;
     }
@@ -46,12 +46,12 @@ pub fn run_with_arguments(mut arguments: NodeArguments) -> ExitCode {
     run(arguments.flags)
 }
 
-pub fn run(flags: NodeFlags) -> ExitCode {
+pub(crate) fn run(flags: NodeFlags) -> ExitCode {
     run_by(flags, |options| run_command(options, None, &|| ()))
 }
 
 /// Initializes logging, runs `node`, and reports its failure.
-pub fn run_by(mut flags: NodeFlags, node: impl FnOnce(Options) -> Result<(), StartError>) -> ExitCode {
+pub(crate) fn run_by(mut flags: NodeFlags, node: impl FnOnce(Options) -> Result<(), StartError>) -> ExitCode {
     if let Err(reason) = flags.resolve() {
         eprintln!("ottla: {reason}");
         return ExitCode::FAILURE;
@@ -94,7 +94,7 @@ pub fn run_by(mut flags: NodeFlags, node: impl FnOnce(Options) -> Result<(), Sta
 
 /// Requests a signal for when the parent exits. Returns false if the parent has already exited, which is detected by a
 /// closed standard output.
-pub fn stop_with_parent() -> bool {
+pub(crate) fn stop_with_parent() -> bool {
     if let Err(error) = ottla_os::parent::terminate_at_its_end() {
         eprintln!("ottla: cannot watch the parent process, so --stop-with-parent has no effect: {error}");
     }
@@ -102,7 +102,7 @@ pub fn stop_with_parent() -> bool {
 }
 
 /// Requests a signal for when standard input ends, if the flag or its variable is set.
-pub fn stop_with_stdin(has_flag: bool) -> io::Result<()> {
+pub(crate) fn stop_with_stdin(has_flag: bool) -> io::Result<()> {
     if has_flag || is_on(STOP_WITH_STDIN_VARIABLE).map_err(io::Error::other)? {
         ottla_os::parent::terminate_at_end_of_input()?;
     }

@@ -27,7 +27,7 @@ that are formatted already, or else CLUSTER_ID, or else a new one.
 ";
 
 /// Runs `kafka-storage …`, which reads its configuration only from the file.
-pub fn run_as_script(arguments: &[String]) -> ExitCode {
+pub(crate) fn run_as_script(arguments: &[String]) -> ExitCode {
     match argparse::parse_with_files(&STORAGE, arguments) {
         Ok(given) => execute_and_print(&given, crate::configuration::script_options()),
         Err(stop) => exit_code(Err(stop.report())),
@@ -35,7 +35,7 @@ pub fn run_as_script(arguments: &[String]) -> ExitCode {
 }
 
 /// Runs `ottla COMMAND …`, which also reads `KAFKA_*` variables, as a node does.
-pub fn run(command: &str, arguments: &[String]) -> ExitCode {
+pub(crate) fn run(command: &str, arguments: &[String]) -> ExitCode {
     let renamed = |text: &str| text.replacen(STORAGE.name, "ottla", 1);
     let (words, overrides) = with_own_options(command, arguments);
     match argparse::parse_with_files(&STORAGE, &words) {
@@ -84,7 +84,7 @@ fn with_own_options(command: &str, arguments: &[String]) -> (Vec<String>, Vec<St
 }
 
 /// Formats a node's directories, and prints nothing. `arguments` are those of `ottla format`.
-pub fn format_quietly(arguments: &[&str], options: &Options) -> Result<(), Rejected> {
+pub(crate) fn format_quietly(arguments: &[&str], options: &Options) -> Result<(), Rejected> {
     let words = Vec::from_iter(["format", "--config", ""].iter().chain(arguments).map(|word| (*word).to_owned()));
     let given = argparse::parse(&STORAGE, &words).map_err(|_| Rejected(format!("invalid arguments: {words:?}")))?;
     execute(&given, options.clone(), &mut String::new(), &mut String::new()).map(drop)
@@ -153,7 +153,7 @@ fn configuration(given: &Given, options: Options) -> Result<BrokerConfig, Reject
     ottla_broker::boot::configuration(&options).map_err(|error| Rejected(error.to_string()))
 }
 
-pub fn new_id() -> String {
+pub(crate) fn new_id() -> String {
     uuid_to_text(random_uuid(&mut Rng::from_entropy()))
 }
 

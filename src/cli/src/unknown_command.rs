@@ -15,13 +15,13 @@ const OPTION_WORDS: [&str; 2] = ["help", "version"];
 const ABBREVIATION_LETTERS_MIN: usize = 3;
 
 #[derive(Debug)]
-pub struct UnknownCommand {
+pub(crate) struct UnknownCommand {
     word: String,
 }
 
 impl UnknownCommand {
     /// Returns `None` if `word` is an existing file, or looks like a path or an option.
-    pub fn new(word: &str) -> Option<UnknownCommand> {
+    pub(crate) fn new(word: &str) -> Option<UnknownCommand> {
         let name = scripts::without_extension(word);
         let is_name =
             name.starts_with(char::is_alphabetic) && name.chars().all(|it| it.is_alphanumeric() || "-_".contains(it));
@@ -29,12 +29,12 @@ impl UnknownCommand {
     }
 
     /// Returns whether the word would be a command if it were the first argument.
-    pub fn is_misplaced(&self) -> bool {
+    pub(crate) fn is_misplaced(&self) -> bool {
         Arguments::command().find_subcommand(&self.word).is_some() || scripts::names().any(|name| name == self.word)
     }
 
     /// Returns whether the word has the tools' prefix, or is a tool's name without it.
-    pub fn is_tool(&self) -> bool {
+    pub(crate) fn is_tool(&self) -> bool {
         self.word.starts_with(TOOL_PREFIX) || ottla_kafka_tools::names().any(|name| without_prefix(name) == self.word)
     }
 

@@ -98,7 +98,7 @@ impl Call<'_> {
     }
 
     /// Extends the timeouts by `time`, for a request that the node deliberately delays, such as a Fetch.
-    pub fn held_for(self, time: Duration) -> Self {
+    pub(crate) fn held_for(self, time: Duration) -> Self {
         Call { deadline: self.deadline + time, request_timeout: self.request_timeout + time, ..self }
     }
 
@@ -118,7 +118,7 @@ impl Call<'_> {
 
     /// Sends a request that is built for the negotiated version. The call is retried if the error that `code` extracts
     /// says that the controller or coordinator has moved or is not ready.
-    pub async fn send_with<R: Request<Response: Send>>(
+    pub(crate) async fn send_with<R: Request<Response: Send>>(
         self,
         request: &(dyn Fn(i16) -> R + Sync),
         code: &(dyn Fn(&R::Response) -> i16 + Sync),

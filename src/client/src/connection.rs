@@ -226,7 +226,7 @@ impl Connection {
     }
 
     /// Waits until a response starts to arrive or the connection closes. This method is cancel safe.
-    pub async fn stirs(&mut self) {
+    pub(crate) async fn stirs(&mut self) {
         // An error or the end of the stream can be ignored here, because the next read reports it.
         let _ = self.stream.fill_buf().await;
     }

@@ -19,7 +19,7 @@ pub(crate) struct Leader {
 pub(crate) struct Layout(BTreeMap<String, std::result::Result<Vec<Option<Leader>>, i16>>);
 
 impl Layout {
-    pub fn of(metadata: &MetadataResponse) -> Layout {
+    pub(crate) fn of(metadata: &MetadataResponse) -> Layout {
         let mut layout = Layout::default();
         for topic in &metadata.topics {
             let mut leaders = vec![None; topic.partitions.len()];
@@ -38,12 +38,12 @@ impl Layout {
         layout
     }
 
-    pub fn topics(&self) -> impl Iterator<Item = &String> {
+    pub(crate) fn topics(&self) -> impl Iterator<Item = &String> {
         self.0.keys()
     }
 
     /// Returns the leaders, indexed by partition. The slice is never empty.
-    pub fn leaders(&self, topic: &str) -> Result<&[Option<Leader>]> {
+    pub(crate) fn leaders(&self, topic: &str) -> Result<&[Option<Leader>]> {
         match self.0.get(topic).unwrap_or(&Err(codes::UNKNOWN_TOPIC_OR_PARTITION)) {
             Ok(leaders) => Ok(leaders),
             Err(code @ codes::INVALID_TOPIC_EXCEPTION) => Err(Error::with(*code, format!("Invalid topics: [{topic}]"))),
@@ -54,11 +54,11 @@ impl Layout {
         }
     }
 
-    pub fn partition_count(&self, topic: &str) -> usize {
+    pub(crate) fn partition_count(&self, topic: &str) -> usize {
         self.leaders(topic).map_or(0, <[_]>::len)
     }
 
-    pub fn leader(&self, partition: &TopicPartition) -> Result<Leader> {
+    pub(crate) fn leader(&self, partition: &TopicPartition) -> Result<Leader> {
         let leader = self.leaders(&partition.topic)?.get(partition.partition as usize);
         leader
             .ok_or_else(|| Error::of(codes::UNKNOWN_TOPIC_OR_PARTITION))?
@@ -77,7 +77,7 @@ pub(crate) struct MetadataRefresher {
 }
 
 impl MetadataRefresher {
-    pub fn new(client: Client, missing: MissingTopics) -> MetadataRefresher {
+    pub(crate) fn new(client: Client, missing: MissingTopics) -> MetadataRefresher {
         MetadataRefresher {
             backoff: Backoff::new(client.config()),
             client,
@@ -88,7 +88,7 @@ impl MetadataRefresher {
     }
 
     /// Fetches the layout of `topics`, or with `None` of all topics.
-    pub fn next(&mut self, topics: Option<Vec<String>>) -> impl Future<Output = Result<Layout>> + use<> {
+    pub(crate) fn next(&mut self, topics: Option<Vec<String>>) -> impl Future<Output = Result<Layout>> + use<> {
         if self.not_before.elapsed() > self.client.config().retry_backoff_max {
             self.backoff = Backoff::new(self.client.config());
         }

@@ -50,7 +50,7 @@ pub struct Leaders<'a> {
 impl<'a> Leaders<'a> {
     /// Makes an unknown topic or partition a permanent failure, instead of retrying until it appears.
     #[must_use]
-    pub fn of_existing_topics(self) -> Self {
+    pub(crate) fn of_existing_topics(self) -> Self {
         Leaders { unknown_topics_fail: true, ..self }
     }
 

@@ -131,58 +131,58 @@ fn java_options() -> JavaOptions {
 pub(crate) struct Keys<'a>(pub &'a Properties);
 
 impl<'a> Keys<'a> {
-    pub fn text(self, key: &str) -> Option<&'a str> {
+    pub(crate) fn text(self, key: &str) -> Option<&'a str> {
         self.0.get(key).map(|value| ottla_java::trim(value))
     }
 
-    pub fn list(self, key: &str) -> Vec<String> {
+    pub(crate) fn list(self, key: &str) -> Vec<String> {
         self.text(key).map(split_list).unwrap_or_default()
     }
 
-    pub fn valid(self, key: &str, default: &'a str, validator: Validator) -> Result<&'a str> {
+    pub(crate) fn valid(self, key: &str, default: &'a str, validator: Validator) -> Result<&'a str> {
         let text = self.text(key).unwrap_or(default);
         validate(key, &validator, Some(&Value::String(text.to_owned())))?;
         Ok(text)
     }
 
-    pub fn number(self, key: &str, ty: Type, default: i64, min: i64) -> Result<i64> {
+    pub(crate) fn number(self, key: &str, ty: Type, default: i64, min: i64) -> Result<i64> {
         self.valid_number(key, ty, default, Validator::Range { min: Some(Number::Int(min)), max: None })
     }
 
-    pub fn valid_number(self, key: &str, ty: Type, default: i64, validator: Validator) -> Result<i64> {
+    pub(crate) fn valid_number(self, key: &str, ty: Type, default: i64, validator: Validator) -> Result<i64> {
         let Some(value) = parse_type(key, self.text(key), ty)? else { return Ok(default) };
         validate(key, &validator, Some(&value))?;
         Ok(value.as_i64().unwrap_or(default))
     }
 
-    pub fn count(self, key: &str, default: i32, min: u8) -> Result<usize> {
+    pub(crate) fn count(self, key: &str, default: i32, min: u8) -> Result<usize> {
         Ok(self.number(key, Type::Int, default.into(), min.into())? as usize)
     }
 
-    pub fn millis(self, key: &str, ty: Type, default: i64) -> Result<Duration> {
+    pub(crate) fn millis(self, key: &str, ty: Type, default: i64) -> Result<Duration> {
         Ok(Duration::from_millis(self.number(key, ty, default, 0)?.unsigned_abs()))
     }
 
-    pub fn flag(self, key: &str) -> Result<Option<bool>> {
+    pub(crate) fn flag(self, key: &str) -> Result<Option<bool>> {
         Ok(parse_type(key, self.text(key), Type::Boolean)?.map(|value| value == Value::Boolean(true)))
     }
 
-    pub fn require(self, key: &str) -> Result<&'a str> {
+    pub(crate) fn require(self, key: &str) -> Result<&'a str> {
         self.text(key).ok_or_else(|| {
             Error::config(format!("Missing required configuration \"{key}\" which has no default value."))
         })
     }
 
-    pub fn reject(self, key: &str, why: &str) -> Result<()> {
+    pub(crate) fn reject(self, key: &str, why: &str) -> Result<()> {
         if self.text(key).is_none_or(str::is_empty) { Ok(()) } else { Err(self.invalid(key, why)) }
     }
 
-    pub fn invalid(self, key: &str, why: &str) -> Error {
+    pub(crate) fn invalid(self, key: &str, why: &str) -> Error {
         ConfigError::invalid(key, self.text(key).unwrap_or("null"), why).into()
     }
 
     /// Parses a list of addresses. As in Kafka, errors name `bootstrap.servers` regardless of `key`.
-    pub fn nodes(self, key: &str) -> Result<Vec<Node>> {
+    pub(crate) fn nodes(self, key: &str) -> Result<Vec<Node>> {
         // A password may contain a comma, so a list with secrets is quoted as a whole, without them.
         let text = self.text(key).unwrap_or_default();
         let hidden = Some(ottla_config::secrets::shown_address(text)).filter(|shown| shown != text);

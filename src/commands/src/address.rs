@@ -7,11 +7,11 @@ use std::fmt;
 use std::time::Duration;
 use tokio::net::TcpStream;
 
-pub const SECURITY_ADVICE: &str =
+pub(crate) const SECURITY_ADVICE: &str =
     "If the listener needs TLS or a login, set security.protocol in the file of --command-config";
 
 /// Opens a TCP connection within `timeout`.
-pub async fn reach(node: &Node, timeout: Duration) -> Result<TcpStream, AddressFault> {
+pub(crate) async fn reach(node: &Node, timeout: Duration) -> Result<TcpStream, AddressFault> {
     let (host, deadline) = (node.host_to_reach(), Instant::now() + timeout);
     let port = u16::try_from(node.port).map_err(|_| AddressFault::NotConnected("the port is not valid".into()))?;
     addresses(host, timeout).await.map_err(|error| AddressFault::Unresolved(error.to_string()))?;
@@ -21,7 +21,7 @@ pub async fn reach(node: &Node, timeout: Duration) -> Result<TcpStream, AddressF
 
 /// Why an address does not lead to its broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum AddressFault {
+pub(crate) enum AddressFault {
     Unresolved(String),
     NotConnected(String),
     /// The connection was accepted, but no response arrived within this time.
@@ -54,7 +54,7 @@ impl fmt::Display for AddressFault {
 
 impl AddressFault {
     /// Classifies a failure of the TLS, SASL or ApiVersions handshake, whose `timeout` ends at `deadline`.
-    pub fn of_handshake(error: &Error, timeout: Duration, deadline: Instant) -> AddressFault {
+    pub(crate) fn of_handshake(error: &Error, timeout: Duration, deadline: Instant) -> AddressFault {
         if error.is_of_authentication() {
             AddressFault::Rejected(explain(error))
         } else if Instant::now() >= deadline {
@@ -67,7 +67,7 @@ impl AddressFault {
 
 /// The bootstrap addresses that were tried, none of which works.
 #[derive(Debug, Default)]
-pub struct Unreached(pub Vec<(String, AddressFault)>);
+pub(crate) struct Unreached(pub Vec<(String, AddressFault)>);
 
 impl fmt::Display for Unreached {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -77,11 +77,11 @@ impl fmt::Display for Unreached {
     }
 }
 
-pub fn address_of(Node { host, port, .. }: &Node) -> String {
+pub(crate) fn address_of(Node { host, port, .. }: &Node) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-pub fn explain(error: &Error) -> String {
+pub(crate) fn explain(error: &Error) -> String {
     let causes = std::iter::successors(Some(error), |error| error.cause.as_deref());
     Vec::from_iter(causes.map(|error| error.message.trim_end().trim_end_matches('.'))).join(": ")
 }

@@ -13,12 +13,12 @@ use std::process::ExitCode;
 
 /// Runs `ottla NAME` to completion. An error is printed and gives exit code 1. Precondition: the caller is not inside a
 /// tokio runtime.
-pub fn run(name: &str, main: impl Future<Output = Result<u8>>) -> ExitCode {
+pub(crate) fn run(name: &str, main: impl Future<Output = Result<u8>>) -> ExitCode {
     run_on(&mut tokio::runtime::Builder::new_current_thread(), name, main)
 }
 
 /// Like [`run`], with the caller's kind of runtime.
-pub fn run_on(builder: &mut tokio::runtime::Builder, name: &str, main: impl Future<Output = Result<u8>>) -> ExitCode {
+pub(crate) fn run_on(builder: &mut tokio::runtime::Builder, name: &str, main: impl Future<Output = Result<u8>>) -> ExitCode {
     let runtime = builder.enable_all().build();
     let outcome = runtime.map_err(Error::from).and_then(|runtime| {
         let outcome = runtime.block_on(main);
@@ -35,7 +35,7 @@ pub fn run_on(builder: &mut tokio::runtime::Builder, name: &str, main: impl Futu
 }
 
 /// Creates an admin client that passes its warnings to `warn`.
-pub async fn connect(name: &str, servers: &str, command_config: Option<&str>, warn: fn(&str, &str)) -> Result<Client> {
+pub(crate) async fn connect(name: &str, servers: &str, command_config: Option<&str>, warn: fn(&str, &str)) -> Result<Client> {
     let (_, mut config) = settings(name, servers, command_config)?;
     config.warn = warn;
     connect_with(config).await
@@ -45,7 +45,7 @@ pub async fn connect(name: &str, servers: &str, command_config: Option<&str>, wa
 ///
 /// Kafka's tools retry until their timeout and then omit the cause. A first failure is usually a wrong address or
 /// protocol, so each address gets one attempt here. The client retries all later failures.
-pub async fn connect_with(config: Config) -> Result<Client> {
+pub(crate) async fn connect_with(config: Config) -> Result<Client> {
     let client = Client::new(config).await?;
     let config = client.config();
     // Connect concurrently, so that addresses behind a firewall time out together. Only one login is needed.
@@ -83,7 +83,7 @@ pub async fn connect_with(config: Config) -> Result<Client> {
 }
 
 /// Reads the client's properties, and checks them. Nothing is connected yet.
-pub fn settings(name: &str, servers: &str, command_config: Option<&str>) -> Result<(Properties, Config)> {
+pub(crate) fn settings(name: &str, servers: &str, command_config: Option<&str>) -> Result<(Properties, Config)> {
     connect::check_bootstrap_server(servers).map_err(without_java_classes)?;
     let mut properties = properties::load_if(command_config).map_err(without_java_classes)?;
     connect::bootstrap(&mut properties, Some(servers), None).map_err(without_java_classes)?;
@@ -93,7 +93,7 @@ pub fn settings(name: &str, servers: &str, command_config: Option<&str>) -> Resu
 }
 
 /// Prints each distinct warning once. Otherwise retries against a dead broker would drown out the progress lines.
-pub fn warn_once(name: &str, text: &str) {
+pub(crate) fn warn_once(name: &str, text: &str) {
     const REMEMBERED_MAX: usize = 1000;
     static REPORTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     let mut reported = REPORTED.lock();

@@ -2,12 +2,12 @@
 
 use std::fmt::Display;
 
-pub use ottla_base::words::counted;
+pub(crate) use ottla_base::words::counted;
 
 /// How many names are listed before the rest is summarised as a count.
 const NAMES_MAX: usize = 3;
 
-pub fn bytes(count: u64) -> String {
+pub(crate) fn bytes(count: u64) -> String {
     let units = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
     match count.checked_ilog(1024).unwrap_or(0) {
         0 => format!("{count} B"),
@@ -16,7 +16,7 @@ pub fn bytes(count: u64) -> String {
 }
 
 /// Formats a shortened list, as in `a, b, c and 7 more`.
-pub fn some_of<T: Display>(all: &[T]) -> String {
+pub(crate) fn some_of<T: Display>(all: &[T]) -> String {
     ottla_base::words::shortened(all, NAMES_MAX, ", ")
 }
 

@@ -15,7 +15,7 @@ use crate::strict::Strictness;
 use std::collections::BTreeMap;
 
 /// Bytes of requests and responses that a node holds at once unless `queued.max.request.bytes` says otherwise.
-pub const DEFAULT_MEMORY_BUDGET_BYTES: u64 = 256 * 1024 * 1024;
+pub(crate) const DEFAULT_MEMORY_BUDGET_BYTES: u64 = 256 * 1024 * 1024;
 
 /// The URL of the object store. Kafka does not have this setting. Setting it is enough to enable tiered storage.
 pub const STORAGE_URL: &str = "rsm.config.storage.url";
@@ -169,7 +169,7 @@ pub struct KRaftConfig {
 
 /// A broker's effective configuration: the static settings, overridden by the dynamic ones.
 #[derive(Clone, Debug)]
-pub struct EffectiveBroker {
+pub(crate) struct EffectiveBroker {
     /// Everything that was set anywhere (`originals`).
     pub originals: BTreeMap<String, String>,
     pub values: Values,

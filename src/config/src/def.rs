@@ -43,7 +43,7 @@ impl Type {
     }
 
     /// Kafka's spelling (`INT`), as in its error texts.
-    pub const fn kafka_name(self) -> &'static str {
+    pub(crate) const fn kafka_name(self) -> &'static str {
         match self {
             Type::Boolean => "BOOLEAN",
             Type::String => "STRING",
@@ -121,7 +121,7 @@ pub enum DynamicMode {
 
 impl DynamicMode {
     /// Returns the name that Kafka's documentation uses.
-    pub const fn kafka_name(self) -> &'static str {
+    pub(crate) const fn kafka_name(self) -> &'static str {
         match self {
             DynamicMode::ReadOnly => "read-only",
             DynamicMode::PerBroker => "per-broker",

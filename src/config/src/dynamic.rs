@@ -62,7 +62,7 @@ fn check_one(name: &str, value: &str, resource: BrokerResource) -> Result<(), Co
 }
 
 /// The effective configuration, including dynamic settings.
-pub fn effective(config: &BrokerConfig, dynamic: DynamicConfigs<'_>) -> EffectiveBroker {
+pub(crate) fn effective(config: &BrokerConfig, dynamic: DynamicConfigs<'_>) -> EffectiveBroker {
     let (config, _) = effective_config(config, dynamic);
     let originals = static_originals(&config);
     EffectiveBroker { originals, values: config.values, topic_defaults: config.topic_defaults }

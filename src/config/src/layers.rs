@@ -18,7 +18,7 @@ use std::path::PathBuf;
 const SETS_NOTHING: &str = "sets nothing";
 
 /// What a node without a configuration file needs in order to start. The caller adds `log.dirs`.
-pub const WITHOUT_FILE: &[(&str, &str)] = &[
+pub(crate) const WITHOUT_FILE: &[(&str, &str)] = &[
     ("process.roles", "broker,controller"),
     ("node.id", "1"),
     ("listeners", "PLAINTEXT://localhost:9092"),
@@ -27,7 +27,7 @@ pub const WITHOUT_FILE: &[(&str, &str)] = &[
 ];
 
 /// The rest of Kafka's sample `server.properties`, which a single development node without a file has too.
-pub const SAMPLE: &[(&str, &str)] = &[
+pub(crate) const SAMPLE: &[(&str, &str)] = &[
     ("num.network.threads", "3"),
     ("num.io.threads", "8"),
     ("socket.send.buffer.bytes", "102400"),
@@ -212,7 +212,7 @@ impl Settings {
     ///
     /// Somebody may run a real service on such a node, so only short waits and a single node's replication factors may
     /// depend on this.
-    pub fn is_development(&self) -> bool {
+    pub(crate) fn is_development(&self) -> bool {
         self.is_declared_development || self.origin("process.roles") == &Origin::Sample
     }
 
@@ -227,7 +227,7 @@ impl Settings {
 
     /// Restricts errors to Kafka's message, as clients receive it. They omit the allowed values and where the value was
     /// set.
-    pub fn without_places(mut self) -> Settings {
+    pub(crate) fn without_places(mut self) -> Settings {
         self.omits_error_details = true;
         self.file_hint = None;
         self
@@ -285,7 +285,7 @@ impl Settings {
     }
 
     /// Returns the configured names that match no known setting, sorted.
-    pub fn unknown_settings(&self) -> Vec<&str> {
+    pub(crate) fn unknown_settings(&self) -> Vec<&str> {
         self.entries.keys().map(String::as_str).filter(|key| !is_known(key)).collect()
     }
 
@@ -295,7 +295,7 @@ impl Settings {
     }
 
     /// Variables that begin with `KAFKA_` and name no key.
-    pub fn unread_variables(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn unread_variables(&self) -> impl Iterator<Item = &str> {
         self.unread_variables.iter().map(String::as_str)
     }
 
@@ -441,7 +441,7 @@ pub fn is_known(key: &str) -> bool {
 }
 
 /// The key of the table that `listener.name.<listener>.[<mechanism>.]<key>` sets for one listener.
-pub fn listener_base_setting(key: &str) -> Option<&'static ConfigDef> {
+pub(crate) fn listener_base_setting(key: &str) -> Option<&'static ConfigDef> {
     let (_, rest) = key.strip_prefix("listener.name.")?.split_once('.')?;
     table::find(Scope::Broker, rest).or_else(|| table::find(Scope::Broker, rest.split_once('.')?.1))
 }

@@ -55,7 +55,7 @@ pub mod topic;
 mod unsupported;
 mod validate;
 pub mod value;
-pub mod values;
+mod values;
 
 pub use broker::{BrokerConfig, RACK_AWARE_SELECTOR, STORAGE_URL};
 pub use def::{ConfigDef, Scope, Type};

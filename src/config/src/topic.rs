@@ -111,7 +111,7 @@ impl TopicSettings {
     }
 
     /// The settings in a full set of parsed topic values.
-    pub fn from_values(values: &Values) -> TopicSettings {
+    pub(crate) fn from_values(values: &Values) -> TopicSettings {
         let has_policy = |policy: &str| values.list("cleanup.policy").iter().any(|p| p.eq_ignore_ascii_case(policy));
         // Until Kafka 4.0, a timestamp limit that is at its default falls back to the setting that it replaced.
         let timestamp_limit = |name| match values.long(name) {

@@ -96,7 +96,7 @@ impl fmt::Display for Value {
 
 /// Parses and validates what was set for `def` (`ConfigDef.parseValue`): `None` when it was not set, `Some(None)` when
 /// it was set to null.
-pub fn parse_value(def: &ConfigDef, set: Option<Option<&str>>) -> Result<Option<Value>, ConfigError> {
+pub(crate) fn parse_value(def: &ConfigDef, set: Option<Option<&str>>) -> Result<Option<Value>, ConfigError> {
     let mut parsed = match (set, def.default) {
         (Some(text), _) => parse_type(def.name, text, def.ty)?,
         (None, Default::Text(text)) => parse_type(def.name, Some(text), def.ty)?,
@@ -352,7 +352,7 @@ pub struct Voter {
 }
 
 /// `QuorumConfig.parseVoterConnections`, without its check for routable addresses. A later entry of the same id wins.
-pub fn parse_voters(entries: &[String]) -> Result<Vec<Voter>, ConfigError> {
+pub(crate) fn parse_voters(entries: &[String]) -> Result<Vec<Voter>, ConfigError> {
     voters(entries).map_err(|error| error.without_joined_secret("controller.quorum.voters", &entries.join(",")))
 }
 
@@ -383,7 +383,7 @@ fn voters(entries: &[String]) -> Result<Vec<Voter>, ConfigError> {
 }
 
 /// `QuorumConfig.parseBootstrapServers`.
-pub fn parse_bootstrap_servers(entries: &[String]) -> Result<Vec<(String, u16)>, ConfigError> {
+pub(crate) fn parse_bootstrap_servers(entries: &[String]) -> Result<Vec<(String, u16)>, ConfigError> {
     let parse = |entry: &String| {
         let (host, port) = parse_host_port(entry).ok_or_else(|| {
             ConfigError(format!(
@@ -421,7 +421,7 @@ pub fn split_list(trimmed: &str) -> Vec<String> {
 }
 
 /// The trimmed entries of a list's text, for callers that hold a raw value.
-pub fn list_entries(text: &str) -> Vec<String> {
+pub(crate) fn list_entries(text: &str) -> Vec<String> {
     split_list(ottla_java::trim(text))
 }
 

@@ -13,7 +13,7 @@ pub fn bootstrap_records() -> Vec<VersionedRecord> {
 }
 
 /// The bootstrap records of a new cluster with the default levels of `release`.
-pub fn bootstrap_records_of(release: MetadataVersion) -> Vec<VersionedRecord> {
+pub(crate) fn bootstrap_records_of(release: MetadataVersion) -> Vec<VersionedRecord> {
     level_records(release, FEATURES.iter().map(|feature| (feature.name, feature.default_level(release))))
 }
 
@@ -57,7 +57,7 @@ fn abort() -> VersionedRecord {
 ///
 /// `open_transaction` says whether replay ended inside a metadata transaction; `min_insync_replicas` is the node's
 /// static value.
-pub fn activation_records(
+pub(crate) fn activation_records(
     image: &MetadataImage,
     open_transaction: bool,
     bootstrap: &[VersionedRecord],

@@ -11,7 +11,7 @@ use std::cmp::Reverse;
 
 /// The controller's knowledge of one replica's log.
 #[derive(Clone, Copy, Debug)]
-pub enum Knowledge<'a> {
+pub(crate) enum Knowledge<'a> {
     /// The election does not wait for this replica: its broker is unregistered, or another log has all of its committed
     /// records.
     Gone,
@@ -43,7 +43,7 @@ struct Candidate {
 impl Candidates<'_> {
     /// Stops waiting for each stopped replica that left the ISR while a replica with a reported log was still in the
     /// ISR. The reported log has all committed records of the stopped replica.
-    pub fn without_outdated(mut self, partition: &PartitionRegistration) -> Self {
+    pub(crate) fn without_outdated(mut self, partition: &PartitionRegistration) -> Self {
         let ends = || {
             self.replicas.iter().filter_map(|(_, known)| match known {
                 Knowledge::Reported(_, end) => Some(*end),
@@ -68,7 +68,7 @@ impl Candidates<'_> {
     }
 
     /// Returns the replica with the best log, or `None` while that replica is unknown or cannot lead.
-    pub fn best(&self) -> Option<i32> {
+    pub(crate) fn best(&self) -> Option<i32> {
         if let [(only, _)] = self.replicas.as_slice() {
             return Some(*only).filter(|id| (self.is_acceptable)(*id));
         }
@@ -86,12 +86,12 @@ impl Candidates<'_> {
     }
 
     /// The best of the replicas that have reported and can lead now.
-    pub fn best_available(&self) -> Option<i32> {
+    pub(crate) fn best_available(&self) -> Option<i32> {
         self.best_of(self.is_acceptable)
     }
 
     /// Returns the replicas that the election waits for: those without a report, or else the best one.
-    pub fn awaited(&self) -> Vec<i32> {
+    pub(crate) fn awaited(&self) -> Vec<i32> {
         let unreported: Vec<i32> = self.unreported().collect();
         if unreported.is_empty() { Vec::from_iter(self.best_of(|_| true)) } else { unreported }
     }

@@ -15,7 +15,7 @@ pub const MIN_INSYNC_REPLICAS: &str = keys::MIN_INSYNC_REPLICAS.name;
 pub const UNCLEAN_LEADER_ELECTION_ENABLE: &str = keys::UNCLEAN_LEADER_ELECTION_ENABLE.name;
 
 /// A config validation error. Its message is returned with INVALID_CONFIG.
-pub type ConfigValidationError = ottla_config::ConfigError;
+pub(crate) type ConfigValidationError = ottla_config::ConfigError;
 
 /// The config definitions, and this node's static values.
 #[derive(Clone, Debug)]
@@ -50,7 +50,7 @@ impl ConfigSchema {
     /// Returns the effective value of a topic setting (`KafkaConfigSchema.resolveEffectiveTopicConfig`). The order of
     /// precedence is topic, this node, cluster, properties file, default. The setting must have the same name at broker
     /// level.
-    pub fn effective_topic_config(
+    pub(crate) fn effective_topic_config(
         &self,
         image: &MetadataImage,
         node_id: i32,
@@ -66,7 +66,7 @@ impl ConfigSchema {
     }
 
     /// `min.insync.replicas` from the node's file.
-    pub fn static_min_insync_replicas(&self) -> String {
+    pub(crate) fn static_min_insync_replicas(&self) -> String {
         self.topic_defaults.get(MIN_INSYNC_REPLICAS).unwrap_or("1").to_owned()
     }
 

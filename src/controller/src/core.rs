@@ -308,7 +308,7 @@ impl ControllerCore {
     }
 
     /// When `tick` has to be called again, on the monotonic clock.
-    pub fn next_deadline_ms(&self) -> Option<u64> {
+    pub(crate) fn next_deadline_ms(&self) -> Option<u64> {
         self.earliest_deadline_ms(self.node.next_deadline_ms())
     }
 
@@ -623,7 +623,7 @@ impl ControllerCore {
     }
 
     /// Writes a snapshot of the committed state on this thread, unless a [`SnapshotJob`] is running.
-    pub fn write_snapshot(&mut self, now: Now) -> Result<(), ControllerError> {
+    pub(crate) fn write_snapshot(&mut self, now: Now) -> Result<(), ControllerError> {
         if self.encoding.is_some() {
             return Ok(());
         }

@@ -25,10 +25,11 @@ use ottla_metadata::requests::{Request, Response};
 use ottla_metadata::{MetadataImage, MetadataVersion, VersionedRecord};
 use ottla_record::generated::metadata::{MetadataRecord, ProducerIdsRecord};
 
-pub use crate::decision::{ControllerConfig, Decision, RECORDS_PER_USER_OP_MAX};
+pub use crate::decision::{ControllerConfig, Decision};
+pub(crate) use crate::decision::RECORDS_PER_USER_OP_MAX;
 
 /// `ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`.
-pub const PRODUCER_ID_BLOCK_SIZE: i32 = 1000;
+pub(crate) const PRODUCER_ID_BLOCK_SIZE: i32 = 1000;
 
 /// The delay before another round of elections, if the last round reached its limit.
 const MORE_ELECTIONS_MS: u64 = 10;
@@ -114,7 +115,7 @@ impl Controller {
     }
 
     /// Becomes active with the state of `image`: every unfenced broker gets a new session.
-    pub fn activate(&mut self, image: &MetadataImage, now: Now) {
+    pub(crate) fn activate(&mut self, image: &MetadataImage, now: Now) {
         self.heartbeats = HeartbeatManager::new(self.config.broker_session_timeout_ms);
         self.logs = ReportedLogs::default();
         self.elections.iter_mut().for_each(|elections| elections.schedule(now));
@@ -203,7 +204,7 @@ impl Controller {
 
     /// Returns the next timed decision: fencing an expired broker, removing expired tokens, or electing leaders. Call
     /// again until `None`.
-    pub fn on_time(&mut self, basis: Basis<'_>, now: Now) -> Option<Decision> {
+    pub(crate) fn on_time(&mut self, basis: Basis<'_>, now: Now) -> Option<Decision> {
         let ctx = Context {
             image: basis.image,
             config: &self.config,
@@ -230,7 +231,7 @@ impl Controller {
     }
 
     /// Returns the next deadline on the monotonic clock. Elections are not scheduled while there is only one broker.
-    pub fn next_deadline_ms(&self) -> Option<u64> {
+    pub(crate) fn next_deadline_ms(&self) -> Option<u64> {
         let elections =
             self.elections.iter().map(|elections| elections.next_ms).filter(|_| self.heartbeats.has_several());
         self.heartbeats.next_deadline_ms().into_iter().chain(elections).chain(self.tokens.next_deadline_ms()).min()
@@ -259,7 +260,7 @@ impl Controller {
     }
 
     /// Notes that the records of a decision with `controlled_shutdown_of` end at `offset`.
-    pub fn note_shutdown_offset(&mut self, broker_id: i32, offset: i64) {
+    pub(crate) fn note_shutdown_offset(&mut self, broker_id: i32, offset: i64) {
         self.heartbeats.note_shutdown_offset(broker_id, offset);
     }
 }

@@ -9,7 +9,7 @@ use ottla_metadata::requests::Response;
 use ottla_metadata::{MetadataImage, MetadataVersion, VersionedRecord};
 
 /// The maximum number of records per user operation and per batch (`QuorumController.MAX_RECORDS_PER_USER_OP`).
-pub const RECORDS_PER_USER_OP_MAX: usize = 10_000;
+pub(crate) const RECORDS_PER_USER_OP_MAX: usize = 10_000;
 
 /// The controller's settings from the node's configuration.
 #[derive(Clone, Debug)]
@@ -71,7 +71,7 @@ pub(crate) struct Context<'a> {
 
 impl Context<'_> {
     /// Brokers that may be given replicas, by id.
-    pub fn usable_brokers(&self) -> Vec<UsableBroker> {
+    pub(crate) fn usable_brokers(&self) -> Vec<UsableBroker> {
         self.image
             .brokers()
             // A fenced broker has finished its shutdown (`BrokerHeartbeatManager.touch`), and may be back soon.
@@ -81,17 +81,17 @@ impl Context<'_> {
     }
 
     /// Returns the `replicas` that are neither fenced nor shutting down.
-    pub fn active_of(&self, replicas: &[i32]) -> Vec<i32> {
+    pub(crate) fn active_of(&self, replicas: &[i32]) -> Vec<i32> {
         replicas.iter().copied().filter(|r| self.is_active(*r)).collect()
     }
 
-    pub fn is_active(&self, broker: i32) -> bool {
+    pub(crate) fn is_active(&self, broker: i32) -> bool {
         self.image.broker(broker).is_some_and(|b| b.is_active())
     }
 
     /// Fails with STALE_BROKER_EPOCH unless the broker is registered with `epoch`
     /// (`ClusterControlManager.checkBrokerEpoch`).
-    pub fn check_broker_epoch(&self, id: i32, epoch: i64) -> Result<(), ApiError> {
+    pub(crate) fn check_broker_epoch(&self, id: i32, epoch: i64) -> Result<(), ApiError> {
         let stale = |text| Err(ApiError::new(KafkaError::StaleBrokerEpoch, text));
         match self.image.broker(id) {
             None => stale(format!("No broker registration found for broker id {id}")),

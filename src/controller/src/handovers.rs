@@ -27,7 +27,7 @@ pub(super) struct Handovers(BTreeMap<i32, u64>);
 
 impl Handovers {
     /// Takes note of the handovers in `decision`.
-    pub fn note(&mut self, request: &AlterPartition, decision: &Decision, now: Now) {
+    pub(crate) fn note(&mut self, request: &AlterPartition, decision: &Decision, now: Now) {
         let Response::AlterPartition(results) = &decision.response else { return };
         let id = request.broker_id;
         let handed_over = request.partitions.iter().zip(results).filter(|(proposal, response)| {
@@ -46,7 +46,7 @@ impl Handovers {
     }
 
     /// Whether the periodic rebalance may make `broker` a leader.
-    pub fn may_lead_again(&self, broker: i32, now: Now) -> bool {
+    pub(crate) fn may_lead_again(&self, broker: i32, now: Now) -> bool {
         self.0.get(&broker).is_none_or(|at_ms| now.mono_ms.saturating_sub(*at_ms) >= REBALANCE_EXCLUSION_MS)
     }
 }

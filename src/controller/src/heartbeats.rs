@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 /// A broker's lifecycle state on the controller (Kafka's `BrokerControlState`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BrokerControlState {
+pub(crate) enum BrokerControlState {
     /// The broker leads nothing, and is not shown to clients.
     Fenced,
     Unfenced,
@@ -20,7 +20,7 @@ pub enum BrokerControlState {
 }
 
 impl BrokerControlState {
-    pub fn is_fenced(self) -> bool {
+    pub(crate) fn is_fenced(self) -> bool {
         matches!(self, BrokerControlState::Fenced | BrokerControlState::ShutdownNow)
     }
 }
@@ -45,7 +45,7 @@ impl BrokerState {
 
 /// Tracks the state and the session of each registered broker.
 #[derive(Clone, Debug)]
-pub struct HeartbeatManager {
+pub(crate) struct HeartbeatManager {
     session_timeout_ms: u64,
     brokers: BTreeMap<i32, BrokerState>,
     /// The sessions, by broker id and broker epoch.
@@ -63,7 +63,7 @@ struct Session {
 }
 
 impl HeartbeatManager {
-    pub fn new(session_timeout_ms: u64) -> HeartbeatManager {
+    pub(crate) fn new(session_timeout_ms: u64) -> HeartbeatManager {
         HeartbeatManager {
             session_timeout_ms,
             brokers: BTreeMap::new(),
@@ -73,72 +73,72 @@ impl HeartbeatManager {
     }
 
     /// Renews the session of a broker epoch.
-    pub fn contact(&mut self, id: i32, epoch: i64, now: Now) {
+    pub(crate) fn contact(&mut self, id: i32, epoch: i64, now: Now) {
         let ends_ms = now.mono_ms.saturating_add(self.session_timeout_ms);
         self.sessions.insert((id, epoch), Session { ends_ms, is_extended: false });
     }
 
     /// Extends sessions to a third of the timeout from now, after a pause of the controller. Each is extended only
     /// once, so that a controller that is always late still fences.
-    pub fn excuse(&mut self, now: Now) {
+    pub(crate) fn excuse(&mut self, now: Now) {
         let ends_ms = now.mono_ms.saturating_add(self.session_timeout_ms / 3);
         for contact in self.sessions.values_mut().filter(|contact| !contact.is_extended && contact.ends_ms < ends_ms) {
             *contact = Session { ends_ms, is_extended: true };
         }
     }
 
-    pub fn has_valid_session(&self, id: i32, epoch: i64, now: Now) -> bool {
+    pub(crate) fn has_valid_session(&self, id: i32, epoch: i64, now: Now) -> bool {
         self.sessions.get(&(id, epoch)).is_some_and(|contact| contact.ends_ms >= now.mono_ms)
     }
 
     /// Whether more than one broker is registered.
-    pub fn has_several(&self) -> bool {
+    pub(crate) fn has_several(&self) -> bool {
         self.brokers.len() > 1
     }
 
     /// Returns when the next session expires.
-    pub fn next_deadline_ms(&self) -> Option<u64> {
+    pub(crate) fn next_deadline_ms(&self) -> Option<u64> {
         self.sessions.values().map(|contact| contact.ends_ms.saturating_add(1)).min()
     }
 
     /// Removes and returns one expired session.
-    pub fn remove_expired(&mut self, now: Now) -> Option<(i32, i64)> {
+    pub(crate) fn remove_expired(&mut self, now: Now) -> Option<(i32, i64)> {
         let expired = self.sessions.iter().find(|(_, contact)| contact.ends_ms < now.mono_ms).map(|(key, _)| *key)?;
         self.sessions.remove(&expired);
         Some(expired)
     }
 
     /// Forgets a broker that is gone or about to register again.
-    pub fn remove(&mut self, id: i32) {
+    pub(crate) fn remove(&mut self, id: i32) {
         self.brokers.remove(&id);
     }
 
     /// Drops a broker's sessions of all epochs but `epoch`.
-    pub fn forget_other_lives(&mut self, id: i32, epoch: i64) {
+    pub(crate) fn forget_other_lives(&mut self, id: i32, epoch: i64) {
         self.sessions.retain(|key, _| key.0 != id || key.1 == epoch);
     }
 
     /// Notes a report that a broker refuses connections. Returns false if this epoch was reported before: the broker is
     /// then alive, and only the route to it is blocked.
-    pub fn believe_refusal(&mut self, id: i32, epoch: i64) -> bool {
+    pub(crate) fn believe_refusal(&mut self, id: i32, epoch: i64) -> bool {
         self.refused.insert(id, epoch) != Some(epoch)
     }
 
     /// Ends the session of a broker epoch, so that a new incarnation can register.
-    pub fn end_session(&mut self, id: i32, epoch: i64) {
+    pub(crate) fn end_session(&mut self, id: i32, epoch: i64) {
         self.sessions.remove(&(id, epoch));
         self.fence(id);
     }
 
     /// Marks a broker as fenced after its session expired.
-    pub fn fence(&mut self, id: i32) {
+    pub(crate) fn fence(&mut self, id: i32) {
         if let Some(broker) = self.brokers.get_mut(&id) {
             broker.fenced = true;
         }
     }
 
     /// Applies a new or changed registration.
-    pub fn register(&mut self, id: i32, fenced: bool) {
+    pub(crate) fn register(&mut self, id: i32, fenced: bool) {
         let metadata_offset = match self.brokers.get(&id) {
             Some(broker) if broker.fenced != fenced => broker.metadata_offset,
             Some(_) => -1,
@@ -152,7 +152,7 @@ impl HeartbeatManager {
     }
 
     /// Records a heartbeat.
-    pub fn touch(&mut self, id: i32, fenced: bool, metadata_offset: i64) {
+    pub(crate) fn touch(&mut self, id: i32, fenced: bool, metadata_offset: i64) {
         if let Some(broker) = self.brokers.get_mut(&id) {
             broker.fenced = fenced;
             broker.metadata_offset = metadata_offset;
@@ -164,7 +164,7 @@ impl HeartbeatManager {
     }
 
     /// Notes that a controlled shutdown began with the record at `offset`.
-    pub fn note_shutdown_offset(&mut self, id: i32, offset: i64) {
+    pub(crate) fn note_shutdown_offset(&mut self, id: i32, offset: i64) {
         if let Some(broker) = self.brokers.get_mut(&id)
             && !broker.fenced
             && broker.controlled_shutdown_offset < 0
@@ -180,7 +180,7 @@ impl HeartbeatManager {
 
     /// Returns the current and the next state of a broker, or `None` when it has not registered
     /// (`BrokerHeartbeatManager.calculateNextBrokerState`).
-    pub fn next_state(
+    pub(crate) fn next_state(
         &self,
         request: &BrokerHeartbeat,
         registration_offset: i64,

@@ -30,7 +30,7 @@
 
 mod acls;
 pub mod activation;
-pub mod best_log;
+mod best_log;
 pub mod client_quotas;
 pub mod cluster;
 mod config_schema;
@@ -38,15 +38,15 @@ pub mod configs;
 pub mod core;
 pub mod decide;
 mod decision;
-pub mod elections;
+mod elections;
 pub mod features;
 mod handovers;
-pub mod heartbeats;
+mod heartbeats;
 mod log_reports;
-pub mod partition_change;
+mod partition_change;
 pub mod placement;
 pub mod raft;
-pub mod reassignment;
+mod reassignment;
 mod reported_logs;
 mod reset;
 pub mod scram;
@@ -61,7 +61,7 @@ pub mod voters;
 pub mod wire;
 
 pub use self::core::{Completed, ControllerCore, ControllerError, CoreParams, Outputs};
-pub use configs::{ConfigSchema, ConfigValidationError};
+pub use configs::ConfigSchema;
 pub use decide::{Controller, ControllerConfig, Decision};
 pub use ottla_metadata::requests::{Request, Response};
 pub use topics::duplicates;

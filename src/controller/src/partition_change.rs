@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 /// The election type, which determines the replicas that may be elected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Election {
+pub(crate) enum Election {
     /// Elect the preferred replica if it may lead, and otherwise behave like `Online`.
     Preferred,
     /// The current leader if it may stay, otherwise the first replica that may lead.
@@ -20,7 +20,7 @@ pub enum Election {
 }
 
 /// The target state of a partition. `build` makes the record that reaches it.
-pub struct PartitionChange<'a> {
+pub(crate) struct PartitionChange<'a> {
     partition: &'a PartitionRegistration,
     topic_id: Uuid,
     partition_id: i32,
@@ -64,7 +64,7 @@ struct ElectionResult {
 impl<'a> PartitionChange<'a> {
     /// Starts with the current state as the target. `min_isr` is the topic's effective `min.insync.replicas`.
     #[allow(clippy::too_many_arguments)] // The only caller (`elections`) has all these values.
-    pub fn new(
+    pub(crate) fn new(
         partition: &'a PartitionRegistration,
         topic_id: Uuid,
         partition_id: i32,
@@ -102,7 +102,7 @@ impl<'a> PartitionChange<'a> {
 
     /// Removes `replica`, whose log is gone, from the ISR, the ELR and the last known ELR. If no candidate is left, the
     /// logs are compared, and `others` are recorded in its place for brokers and controllers that do not compare logs.
-    pub fn lose_log(&mut self, replica: i32, others: &[i32]) {
+    pub(crate) fn lose_log(&mut self, replica: i32, others: &[i32]) {
         let known = [&self.target_isr, &self.target_elr, &self.target_last_known];
         if !known.iter().any(|list| list.contains(&replica)) {
             return;
@@ -128,7 +128,7 @@ impl<'a> PartitionChange<'a> {
     }
 
     /// Forces a comparison of logs. The leader is missing committed records, so ISR or ELR membership proves nothing.
-    pub fn doubt_all_logs(&mut self) {
+    pub(crate) fn doubt_all_logs(&mut self) {
         self.unclean_shutdown_replicas.clone_from(&self.partition.replicas);
         self.target_isr.retain(|replica| !self.elr_enabled && *replica == self.partition.leader);
         // This state in the record also resets the ISR history, so that any controller waits for every replica.
@@ -137,7 +137,7 @@ impl<'a> PartitionChange<'a> {
     }
 
     /// The replicas that a partition without a leader waits for.
-    pub fn awaited(&self) -> Vec<i32> {
+    pub(crate) fn awaited(&self) -> Vec<i32> {
         if !self.are_logs_compared() {
             return if self.target_isr.is_empty() { self.target_elr.clone() } else { self.target_isr.clone() };
         }
@@ -145,7 +145,7 @@ impl<'a> PartitionChange<'a> {
     }
 
     /// Returns the change record, or `None` if nothing changes or an epoch has reached its maximum.
-    pub fn build(mut self) -> Option<VersionedRecord> {
+    pub(crate) fn build(mut self) -> Option<VersionedRecord> {
         let mut record =
             PartitionChangeRecord { topic_id: self.topic_id, partition_id: self.partition_id, ..Default::default() };
         self.complete_reassignment_if_needed();

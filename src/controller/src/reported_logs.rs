@@ -30,7 +30,7 @@ pub(crate) struct ReportedLogs {
 
 impl ReportedLogs {
     /// Stores the reports of a heartbeat, if it has the registered broker epoch.
-    pub fn take(&mut self, image: &MetadataImage, heartbeat: &BrokerHeartbeat) {
+    pub(crate) fn take(&mut self, image: &MetadataImage, heartbeat: &BrokerHeartbeat) {
         let id = heartbeat.broker_id;
         let epoch = heartbeat.broker_epoch;
         if image.broker(id).is_none_or(|broker| broker.epoch != epoch) {
@@ -52,29 +52,29 @@ impl ReportedLogs {
     }
 
     /// Whether `log_reports::complete_reassignments` is due for broker `id`.
-    pub fn has_repaired_logs(&self, id: i32) -> bool {
+    pub(crate) fn has_repaired_logs(&self, id: i32) -> bool {
         self.repaired.contains(&id)
     }
 
-    pub fn clear_repaired_logs(&mut self, id: i32) {
+    pub(crate) fn clear_repaired_logs(&mut self, id: i32) {
         self.repaired.remove(&id);
     }
 
     /// Whether `replica` has reported no lost offsets. False before its first heartbeat, and `None` if it is
     /// unregistered.
-    pub fn is_intact(&self, image: &MetadataImage, replica: i32, key: (Uuid, i32)) -> Option<bool> {
+    pub(crate) fn is_intact(&self, image: &MetadataImage, replica: i32, key: (Uuid, i32)) -> Option<bool> {
         image.broker(replica)?;
         Some(self.of_broker(image, replica).is_some() && self.lost(image, replica, key) == 0)
     }
 
     /// Returns a broker's reports; `None` before the first heartbeat of its current epoch.
-    pub fn of_broker(&self, image: &MetadataImage, id: i32) -> Option<Option<&LogReports>> {
+    pub(crate) fn of_broker(&self, image: &MetadataImage, id: i32) -> Option<Option<&LogReports>> {
         let (epoch, reports) = self.brokers.get(&id)?;
         (image.broker(id)?.epoch == *epoch).then_some(reports.as_ref())
     }
 
     /// Returns what is known of the log of `replica` while the partition is leaderless in `leader_epoch`.
-    pub fn knowledge(&self, image: &MetadataImage, replica: i32, key: (Uuid, i32), leader_epoch: i32) -> Knowledge<'_> {
+    pub(crate) fn knowledge(&self, image: &MetadataImage, replica: i32, key: (Uuid, i32), leader_epoch: i32) -> Knowledge<'_> {
         let report = match self.of_broker(image, replica) {
             None if image.broker(replica).is_none() => return Knowledge::Gone,
             None => None,
@@ -85,18 +85,18 @@ impl ReportedLogs {
     }
 
     /// How many offsets `replica` has reported as lost.
-    pub fn lost(&self, image: &MetadataImage, replica: i32, key: (Uuid, i32)) -> i64 {
+    pub(crate) fn lost(&self, image: &MetadataImage, replica: i32, key: (Uuid, i32)) -> i64 {
         self.of_broker(image, replica).flatten().and_then(|reports| reports.get(&key)).map_or(0, |report| report.lost)
     }
 
     /// Whether `replica` fetches lost offsets from the leader of `leader_epoch`.
-    pub fn is_repairing(&self, image: &MetadataImage, replica: i32, key: (Uuid, i32), leader_epoch: i32) -> bool {
+    pub(crate) fn is_repairing(&self, image: &MetadataImage, replica: i32, key: (Uuid, i32), leader_epoch: i32) -> bool {
         let report = self.of_broker(image, replica).flatten().and_then(|reports| reports.get(&key));
         report.is_some_and(|report| report.is_repairing && report.leader_epoch == leader_epoch)
     }
 
     /// Whether it is time to warn about the waiting partitions of broker `id`.
-    pub fn is_wait_warning_due(&mut self, image: &MetadataImage, id: i32, now: Now) -> bool {
+    pub(crate) fn is_wait_warning_due(&mut self, image: &MetadataImage, id: i32, now: Now) -> bool {
         let waits = |((topic, index), report): (&(Uuid, i32), &LogReport)| {
             report.end.is_some()
                 || image.partition(*topic, *index).is_some_and(|it| blocks_reassignment(id, it, report))

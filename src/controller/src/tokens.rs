@@ -90,12 +90,12 @@ pub(super) fn create(ctx: &Context<'_>, request: &CreateToken, now: Now, rng: &m
 }
 
 impl Tokens {
-    pub fn of(config: &ControllerConfig, image: &MetadataImage) -> Tokens {
+    pub(crate) fn of(config: &ControllerConfig, image: &MetadataImage) -> Tokens {
         let entry = |id: &String| (hash_of_id(config, id), id.clone());
         Tokens { ids: image.delegation_tokens().map(|token| entry(&token.token_id)).collect(), next_sweep_ms: 0 }
     }
 
-    pub fn replayed(&mut self, config: &ControllerConfig, record: &MetadataRecord) {
+    pub(crate) fn replayed(&mut self, config: &ControllerConfig, record: &MetadataRecord) {
         match record {
             MetadataRecord::DelegationToken(r) => {
                 drop(self.ids.insert(hash_of_id(config, &r.token_id), r.token_id.clone()))
@@ -105,7 +105,7 @@ impl Tokens {
         }
     }
 
-    pub fn change(&self, ctx: &Context<'_>, request: &ChangeToken, now: Now) -> Result<Decision, ApiError> {
+    pub(crate) fn change(&self, ctx: &Context<'_>, request: &ChangeToken, now: Now) -> Result<Decision, ApiError> {
         check_enabled(ctx)?;
         let token =
             self.ids.get(&ScramMechanism::Sha256.hash(&request.hmac.0)).and_then(|id| ctx.image.delegation_token(id));
@@ -129,12 +129,12 @@ impl Tokens {
     }
 
     /// When [`Tokens::sweep`] is due.
-    pub fn next_deadline_ms(&self) -> Option<u64> {
+    pub(crate) fn next_deadline_ms(&self) -> Option<u64> {
         (!self.ids.is_empty()).then_some(self.next_sweep_ms)
     }
 
     /// Removes expired tokens, if the periodic check is due.
-    pub fn sweep(&mut self, ctx: &Context<'_>, now: Now) -> Option<Decision> {
+    pub(crate) fn sweep(&mut self, ctx: &Context<'_>, now: Now) -> Option<Decision> {
         self.next_deadline_ms().filter(|due| *due <= now.mono_ms)?;
         let expired = ctx.image.delegation_tokens().filter(|token| is_expired(token, now.wall_ms));
         let records: Vec<_> = expired.take(EXPIRED_PER_SWEEP_MAX).map(|token| removed(token)).collect();

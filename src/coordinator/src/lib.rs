@@ -11,5 +11,5 @@ pub mod memory;
 pub mod meter;
 pub mod runtime;
 pub mod share_state;
-pub mod timers;
+mod timers;
 pub mod transaction;

@@ -269,17 +269,17 @@ impl<S: StateMachine> Cx<'_, S> {
     }
 
     /// Stops the shard, because its state breaks an invariant. `what` names the invariant and its owner, for the log.
-    pub fn report_breach(&mut self, what: String) {
+    pub(crate) fn report_breach(&mut self, what: String) {
         self.breach.get_or_insert(what);
     }
 
     /// Whether this operation appends something.
-    pub fn has_writes(&self) -> bool {
+    pub(crate) fn has_writes(&self) -> bool {
         !self.writes.is_empty()
     }
 
     /// Sets a timer `delay_ms` from now.
-    pub fn schedule(&mut self, key: S::TimerKey, delay_ms: u64, task: S::TimerTask) {
+    pub(crate) fn schedule(&mut self, key: S::TimerKey, delay_ms: u64, task: S::TimerTask) {
         self.timers.schedule(key, self.now.mono_ms.saturating_add(delay_ms), task);
     }
 }

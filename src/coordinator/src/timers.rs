@@ -21,7 +21,7 @@ impl<K: Ord + Clone, T> Default for Timers<K, T> {
 
 impl<K: Ord + Clone, T> Timers<K, T> {
     /// Sets the timer of `key`, replacing an earlier one.
-    pub fn schedule(&mut self, key: K, deadline_ms: u64, task: T) {
+    pub(crate) fn schedule(&mut self, key: K, deadline_ms: u64, task: T) {
         let sequence = self.next_sequence;
         self.next_sequence += 1;
         if let Some((deadline, old, _)) = self.by_key.insert(key.clone(), (deadline_ms, sequence, task)) {
@@ -58,7 +58,7 @@ impl<K: Ord + Clone, T> Timers<K, T> {
     }
 
     /// Takes the earliest timer whose deadline is at or before `mono_ms`.
-    pub fn pop_due(&mut self, mono_ms: u64) -> Option<(K, T)> {
+    pub(crate) fn pop_due(&mut self, mono_ms: u64) -> Option<(K, T)> {
         let (&(deadline, sequence), _) = self.by_deadline.first_key_value()?;
         if deadline > mono_ms {
             return None;

@@ -141,7 +141,7 @@ enum Departure {
 type Key = (String, String);
 
 impl Groups {
-    pub fn record(&mut self, group: &str, member_id: &str, event: MemberEvent<'_>, sender: Sender<'_>) {
+    pub(crate) fn record(&mut self, group: &str, member_id: &str, event: MemberEvent<'_>, sender: Sender<'_>) {
         let now_ms = sender.now_ms;
         let member_id = if member_id.is_empty() { format!("new-{}", sender.connection) } else { member_id.to_owned() };
         let key = (group.to_owned(), member_id);
@@ -176,18 +176,18 @@ impl Groups {
         }
     }
 
-    pub fn on_disconnected(&mut self, connection: u64, now_ms: i64) {
+    pub(crate) fn on_disconnected(&mut self, connection: u64, now_ms: i64) {
         for (_, member) in self.members.iter_mut().filter(|(_, member)| member.last_connection == connection) {
             member.closed_ms.get_or_insert(now_ms);
         }
     }
 
-    pub fn has_member(&self, group: &str, client: &Client) -> bool {
+    pub(crate) fn has_member(&self, group: &str, client: &Client) -> bool {
         self.members_of(group).any(|(_, member)| member.client.is(client))
     }
 
     /// Returns what the rules need, brought up to `now_ms`.
-    pub fn snapshot(&mut self, now_ms: i64) -> Groups {
+    pub(crate) fn snapshot(&mut self, now_ms: i64) -> Groups {
         let mut groups = Vec::from_iter(self.members.iter().map(|((group, _), _)| group.clone()));
         groups.dedup();
         groups.iter().for_each(|group| self.sweep(group, now_ms));
@@ -260,7 +260,7 @@ impl Groups {
         }
     }
 
-    pub fn on_evicted(&mut self, group: &str, member_id: &str, now_ms: i64) {
+    pub(crate) fn on_evicted(&mut self, group: &str, member_id: &str, now_ms: i64) {
         self.remove(&(group.to_owned(), member_id.to_owned()), "was evicted by a test", Departure::Intended, now_ms);
     }
 

@@ -128,7 +128,7 @@ pub(super) struct SystemVolume {
 }
 
 impl SystemVolume {
-    pub const fn new(sync: SyncMode) -> SystemVolume {
+    pub(crate) const fn new(sync: SyncMode) -> SystemVolume {
         SystemVolume { sync, dir: Dir::CURRENT }
     }
 

@@ -9,11 +9,11 @@ use crate::properties::{self, Properties};
 use crate::{jdk, output};
 
 /// Creates the client of a tool that has `--bootstrap-server` and `--command-config`.
-pub async fn of_options(options: &Options) -> Result<Client, Exception> {
+pub(crate) async fn of_options(options: &Options) -> Result<Client, Exception> {
     admin(properties_of(options)?).await
 }
 
-pub fn properties_of(options: &Options) -> Result<Properties, Exception> {
+pub(crate) fn properties_of(options: &Options) -> Result<Properties, Exception> {
     let mut properties = properties::load_if(options.value("command-config")?)?;
     properties.insert("bootstrap.servers".to_owned(), options.text("bootstrap-server")?.to_owned());
     Ok(properties)
@@ -35,7 +35,7 @@ pub fn admin_config(properties: &Properties) -> Result<Config, Exception> {
     Ok(config)
 }
 
-pub async fn with_config(config: Config) -> Result<Client, Exception> {
+pub(crate) async fn with_config(config: Config) -> Result<Client, Exception> {
     Client::new(config).await.map_err(creation_error)
 }
 

@@ -44,17 +44,17 @@ impl From<Error> for Exception {
 }
 
 /// Wraps a client error in an `ExecutionException`, as Java's `Future.get` does.
-pub fn executed(error: Error) -> Exception {
+pub(crate) fn executed(error: Error) -> Exception {
     Exception::from(error).in_execution()
 }
 
 /// Like [`executed`], for places where Kafka's tool rethrows the error in a `RuntimeException`.
-pub fn rethrown(error: Error) -> Exception {
+pub(crate) fn rethrown(error: Error) -> Exception {
     executed(error).unchecked()
 }
 
 /// Passes an exception to `print`, and replaces it with exit code 1.
-pub fn catch<T>(outcome: Outcome<T>, print: impl FnOnce(&Exception)) -> Outcome<T> {
+pub(crate) fn catch<T>(outcome: Outcome<T>, print: impl FnOnce(&Exception)) -> Outcome<T> {
     if let Err(Failure::Thrown(exception)) = &outcome {
         print(exception);
         return Err(Failure::Exit(1));
@@ -88,11 +88,11 @@ impl Exception {
         Self { class: class.to_owned(), message: message.into(), cause: None }
     }
 
-    pub fn illegal_argument(message: impl Into<String>) -> Self {
+    pub(crate) fn illegal_argument(message: impl Into<String>) -> Self {
         Self::new("java.lang.IllegalArgumentException", message)
     }
 
-    pub fn illegal_state(message: impl Into<String>) -> Self {
+    pub(crate) fn illegal_state(message: impl Into<String>) -> Self {
         Self::new("java.lang.IllegalStateException", message)
     }
 
@@ -106,7 +106,7 @@ impl Exception {
     }
 
     /// Converts an I/O error to the exception that `java.nio.file.Files` would throw.
-    pub fn of_file(path: &str, error: &io::Error) -> Self {
+    pub(crate) fn of_file(path: &str, error: &io::Error) -> Self {
         match error.kind() {
             io::ErrorKind::NotFound => Self::new("java.nio.file.NoSuchFileException", path),
             io::ErrorKind::PermissionDenied => Self::new("java.nio.file.AccessDeniedException", path),
@@ -119,12 +119,12 @@ impl Exception {
     }
 
     /// Makes this exception the cause of a new one, like `new Class(this)` in Java.
-    pub fn wrapped_in(self, class: &str) -> Self {
+    pub(crate) fn wrapped_in(self, class: &str) -> Self {
         Self::new(class, self.to_string()).caused_by(self)
     }
 
     /// Wraps this exception as Java's `Future.get` does.
-    pub fn in_execution(self) -> Self {
+    pub(crate) fn in_execution(self) -> Self {
         self.wrapped_in("java.util.concurrent.ExecutionException")
     }
 

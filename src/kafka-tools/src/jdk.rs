@@ -9,14 +9,13 @@ use ottla_base::ids::{Uuid, uuid_from_text};
 use ottla_client::TopicPartition;
 use ottla_java::long_hash;
 use ottla_java::pattern::{Pattern, PatternError, TooManySteps};
-pub use ottla_java::{
-    double_text as double, hash_order, hash_order_sized, list_text as list, partition_hash, split, string_hash,
-};
+pub use ottla_java::{list_text as list, split};
+pub(crate) use ottla_java::{double_text as double, hash_order, hash_order_sized, partition_hash, string_hash};
 
 use crate::failure::Exception;
 
 /// A type with Java's `hashCode`. Kafka's tools often print values in `HashSet` order.
-pub trait Hashed: Ord + Clone {
+pub(crate) trait Hashed: Ord + Clone {
     fn hash_code(&self) -> i32;
 }
 
@@ -45,7 +44,7 @@ impl Hashed for TopicPartition {
 }
 
 /// Removes duplicates, and sorts the items in Java's `HashSet` order.
-pub fn hash_set<T: Hashed>(mut items: Vec<T>) -> Vec<T> {
+pub(crate) fn hash_set<T: Hashed>(mut items: Vec<T>) -> Vec<T> {
     let mut seen = BTreeSet::new();
     items.retain(|item| seen.insert(item.clone()));
     hash_order(&mut items, T::hash_code);
@@ -53,7 +52,7 @@ pub fn hash_set<T: Hashed>(mut items: Vec<T>) -> Vec<T> {
 }
 
 /// Returns each item that occurs more than once, in the order of the second occurrences.
-pub fn duplicates<T: Ord>(items: &[T]) -> Vec<&T> {
+pub(crate) fn duplicates<T: Ord>(items: &[T]) -> Vec<&T> {
     let (mut seen, mut repeated) = (BTreeSet::new(), BTreeSet::new());
     items.iter().filter(|item| !seen.insert(*item) && repeated.insert(*item)).collect()
 }
@@ -96,7 +95,7 @@ pub fn pattern(text: &str) -> Result<Pattern, Exception> {
 }
 
 /// Returns the exception for an invalid or unsupported regular expression.
-pub fn no_pattern(text: &str, error: &PatternError) -> Exception {
+pub(crate) fn no_pattern(text: &str, error: &PatternError) -> Exception {
     Exception::new("java.util.regex.PatternSyntaxException", format!("{text}: {error}"))
 }
 

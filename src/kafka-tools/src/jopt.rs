@@ -47,7 +47,7 @@ impl Options {
     }
 
     /// Like [`Self::parse`], but prints the usage if the command line is invalid.
-    pub fn parse_or_usage(syntax: &'static Syntax, args: &[String]) -> Outcome<Self> {
+    pub(crate) fn parse_or_usage(syntax: &'static Syntax, args: &[String]) -> Outcome<Self> {
         Self::parse(syntax, args).map_err(|exception| syntax.usage(&exception.message))
     }
 
@@ -64,7 +64,7 @@ impl Options {
     }
 
     /// Prints the help or the version and exits, if either is requested. An empty command line also prints the help.
-    pub fn help_or_version(&self) -> Outcome {
+    pub(crate) fn help_or_version(&self) -> Outcome {
         if (self.given.is_empty() && self.rest.is_empty()) || self.has("help") {
             return Err(self.usage(self.syntax.about));
         }
@@ -118,14 +118,14 @@ impl Options {
         jdk::number(text).map(Some).map_err(reject)
     }
 
-    pub fn require(&self, names: &[&str]) -> Outcome {
+    pub(crate) fn require(&self, names: &[&str]) -> Outcome {
         match names.iter().find(|name| !self.has(name)) {
             Some(name) => Err(self.usage(format!("Missing required argument \"[{name}]\""))),
             None => Ok(()),
         }
     }
 
-    pub fn require_one_of(&self, names: &[&str]) -> Outcome {
+    pub(crate) fn require_one_of(&self, names: &[&str]) -> Outcome {
         if self.count(names) == 1 {
             return Ok(());
         }
@@ -133,7 +133,7 @@ impl Options {
     }
 
     /// Fails if `used` is combined with another option from `others`.
-    pub fn exclude(&self, used: &str, others: &[&str]) -> Outcome {
+    pub(crate) fn exclude(&self, used: &str, others: &[&str]) -> Outcome {
         match others.iter().find(|other| **other != used && self.has(used) && self.has(other)) {
             Some(other) => Err(self.usage(format!("Option \"[{used}]\" can't be used with option \"[{other}]\""))),
             None => Ok(()),
@@ -173,7 +173,7 @@ impl Syntax {
 }
 
 /// Creates the exception for an invalid value `text` of the option `name`.
-pub fn unparsable(name: &str, text: &str, cause: Exception) -> Exception {
+pub(crate) fn unparsable(name: &str, text: &str, cause: Exception) -> Exception {
     fault("OptionArgumentConversion", format!("Cannot parse argument '{text}' of option {name}")).caused_by(cause)
 }
 

@@ -14,7 +14,7 @@ pub mod failure;
 pub mod generated;
 pub mod jopt;
 pub mod properties;
-pub mod syntax;
+mod syntax;
 
 mod acls;
 mod application_reset;

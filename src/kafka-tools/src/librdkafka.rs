@@ -21,7 +21,7 @@ const KEYS: [(&str, &str, &[&str]); 7] = [
 
 /// Rejects the properties if authentication cannot succeed with them. Otherwise it only warns, because the JAAS
 /// configuration and the trust store may come from `KAFKA_OPTS`.
-pub fn check(properties: &Properties) -> Result<(), Exception> {
+pub(crate) fn check(properties: &Properties) -> Result<(), Exception> {
     let protocol = properties.get("security.protocol").map(|name| name.to_ascii_uppercase()).unwrap_or_default();
     let Some(advice) = advice(properties, &protocol) else { return Ok(()) };
     if protocol.contains("SASL") && !properties.contains_key("sasl.mechanism") {

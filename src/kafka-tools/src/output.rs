@@ -53,16 +53,16 @@ pub(crate) struct Table(Vec<Vec<String>>);
 
 impl Table {
     /// Creates a table from column headers that are separated by spaces.
-    pub fn new(headers: &str) -> Table {
+    pub(crate) fn new(headers: &str) -> Table {
         Table(vec![headers.split(' ').map(str::to_owned).collect()])
     }
 
     /// Adds a row. Precondition: there is a cell for each header.
-    pub fn row(&mut self, cells: &[&dyn Display]) {
+    pub(crate) fn row(&mut self, cells: &[&dyn Display]) {
         self.0.push(cells.iter().map(ToString::to_string).collect());
     }
 
-    pub fn print(&self) {
+    pub(crate) fn print(&self) {
         for row in ottla_base::words::padded(&self.0, 0, crate::groups::table::length) {
             outln!("{}\t", row.join("\t"));
         }

@@ -9,12 +9,12 @@ use crate::failure::Exception;
 use crate::properties;
 
 /// Reads a file, removes any byte-order mark, and converts UTF-16 to UTF-8. Other content is unchanged.
-pub fn bytes(path: &str) -> Result<Vec<u8>, Exception> {
+pub(crate) fn bytes(path: &str) -> Result<Vec<u8>, Exception> {
     normalize_encoding(properties::read(path)?).map_err(|why| Exception::of_file(path, &io::Error::other(why)))
 }
 
 /// Reads a file as text, with the errors of Kafka's `Utils.readFileAsString`.
-pub fn read(path: &str) -> Result<String, Exception> {
+pub(crate) fn read(path: &str) -> Result<String, Exception> {
     let unreadable =
         |cause| Exception::new("java.io.IOException", format!("Unable to read file {path}")).caused_by(cause);
     Ok(String::from_utf8_lossy(&bytes(path).map_err(unreadable)?).into_owned())

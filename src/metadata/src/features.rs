@@ -100,7 +100,7 @@ impl MetadataVersion {
     pub const LATEST_TESTING: MetadataVersion = MetadataVersion(generated::LATEST_TESTING);
 
     /// 4.0-IV1, the first level with eligible leader replicas.
-    pub const ELR: MetadataVersion = MetadataVersion(23);
+    pub(crate) const ELR: MetadataVersion = MetadataVersion(23);
 
     /// The level of a feature record, when this release knows it.
     pub fn from_feature_level(level: i16) -> Option<MetadataVersion> {

@@ -18,7 +18,7 @@
 //! - All maps are ordered, so the same records give the same iteration order on every machine.
 
 pub mod acl;
-pub mod apply;
+mod apply;
 pub mod changes;
 pub mod features;
 pub mod image;

@@ -7,6 +7,8 @@
 //! Invariant: no other crate of the product names rustix, libc, socket2, `std::os` or `/proc` (`tests/rules/layers.rs`).
 //! Deliberately absent: log lines. The caller knows the logger, and what a failure means.
 
+#![allow(unreachable_pub, reason = "which items of a variant are re-exported depends on the target")]
+
 pub mod authorities;
 pub mod cgroup;
 #[cfg(feature = "tokio")]

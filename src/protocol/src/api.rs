@@ -73,7 +73,7 @@ impl Api {
     }
 
     /// Whether there is such a version.
-    pub fn has_version(&self, version: i16) -> bool {
+    pub(crate) fn has_version(&self, version: i16) -> bool {
         (self.min_version..=self.max_version).contains(&version)
     }
 

@@ -60,7 +60,7 @@ macro_rules! message {
             /// `api_key`.
             pub const API_KEY: i16 = $key;
             /// Lowest version.
-            pub const LOWEST_VERSION: i16 = $low;
+            pub(crate) const LOWEST_VERSION: i16 = $low;
             /// Highest version.
             pub const HIGHEST_VERSION: i16 = $high;
 

@@ -6,11 +6,11 @@ use bytes::{Bytes, BytesMut};
 use thiserror::Error;
 
 /// Bytes of the size that stands before each frame.
-pub const SIZE_LENGTH: usize = 4;
+pub(crate) const SIZE_LENGTH: usize = 4;
 
 /// A size that a frame must not have. The connection is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-pub enum FrameError {
+pub(crate) enum FrameError {
     /// Below zero.
     #[error("frame size {0} is negative")]
     Negative(i32),
@@ -25,7 +25,7 @@ pub enum FrameError {
 }
 
 /// Parses a size prefix, and returns how many bytes follow. Zero is accepted here, although such a frame has no header.
-pub fn frame_size(size: [u8; SIZE_LENGTH], max: usize) -> Result<usize, FrameError> {
+pub(crate) fn frame_size(size: [u8; SIZE_LENGTH], max: usize) -> Result<usize, FrameError> {
     let size = i32::from_be_bytes(size);
     match usize::try_from(size) {
         Err(_) => Err(FrameError::Negative(size)),

@@ -66,7 +66,7 @@ pub const HEADER_SIZE_UP_TO_MAGIC: usize = 17;
 /// The size of the header in bytes, which is also the size of an empty batch.
 pub const RECORD_BATCH_OVERHEAD: usize = 61;
 /// The only magic that is written.
-pub const CURRENT_MAGIC_VALUE: i8 = 2;
+pub(crate) const CURRENT_MAGIC_VALUE: i8 = 2;
 
 /// No timestamp.
 pub const NO_TIMESTAMP: i64 = -1;
@@ -82,13 +82,13 @@ pub const NO_PARTITION_LEADER_EPOCH: i32 = -1;
 /// Attributes: codec.
 pub const COMPRESSION_CODEC_MASK: i16 = 0x07;
 /// Attributes: LogAppendTime.
-pub const TIMESTAMP_TYPE_MASK: i16 = 0x08;
+pub(crate) const TIMESTAMP_TYPE_MASK: i16 = 0x08;
 /// Attributes: transactional.
-pub const TRANSACTIONAL_FLAG_MASK: i16 = 0x10;
+pub(crate) const TRANSACTIONAL_FLAG_MASK: i16 = 0x10;
 /// Attributes: control batch.
-pub const CONTROL_FLAG_MASK: i16 = 0x20;
+pub(crate) const CONTROL_FLAG_MASK: i16 = 0x20;
 /// Attributes: baseTimestamp holds the delete horizon.
-pub const DELETE_HORIZON_FLAG_MASK: i16 = 0x40;
+pub(crate) const DELETE_HORIZON_FLAG_MASK: i16 = 0x40;
 
 /// Why bytes cannot be parsed as a batch, or why a batch contradicts its header.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -283,7 +283,7 @@ impl BatchHeader {
     }
 
     /// Whether base_timestamp is the delete horizon.
-    pub fn has_delete_horizon(&self) -> bool {
+    pub(crate) fn has_delete_horizon(&self) -> bool {
         self.attributes & DELETE_HORIZON_FLAG_MASK != 0
     }
 

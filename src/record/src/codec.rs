@@ -40,7 +40,7 @@ macro_rules! message {
                 pub const API_KEY: i16 = $key;
             )?
             /// Lowest version.
-            pub const LOWEST_VERSION: i16 = $low;
+            pub(crate) const LOWEST_VERSION: i16 = $low;
             /// Highest version.
             pub const HIGHEST_VERSION: i16 = $high;
 
@@ -92,7 +92,7 @@ macro_rules! metadata_records {
             }
 
             /// The highest version of its schema.
-            pub fn highest_version(&self) -> i16 {
+            pub(crate) fn highest_version(&self) -> i16 {
                 match self { $(MetadataRecord::$variant(_) => $record::HIGHEST_VERSION,)* }
             }
 
@@ -197,7 +197,7 @@ macro_rules! coordinator_records {
             }
 
             /// The highest version of its schema.
-            pub fn highest_version(&self) -> i16 {
+            pub(crate) fn highest_version(&self) -> i16 {
                 match self { $(CoordinatorRecordValue::$variant(_) => $value::HIGHEST_VERSION,)* }
             }
 

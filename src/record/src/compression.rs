@@ -57,7 +57,7 @@ impl CompressionType {
     }
 
     /// Looks up a codec by its name in Kafka's configuration.
-    pub fn from_name(name: &str) -> Option<CompressionType> {
+    pub(crate) fn from_name(name: &str) -> Option<CompressionType> {
         CompressionType::ALL.into_iter().find(|c| c.name() == name)
     }
 
@@ -139,7 +139,7 @@ pub enum CompressionError {
 struct LimitReached;
 
 /// A decompressed stream, produced as it is read. An attempt to read beyond the limit fails.
-pub struct Decompressor<'a> {
+pub(crate) struct Decompressor<'a> {
     inner: Inner<'a>,
     left: usize,
 }
@@ -160,7 +160,7 @@ impl fmt::Debug for Decompressor<'_> {
 
 impl<'a> Decompressor<'a> {
     /// Creates a decompressor for `input`. `limit` is the maximum decompressed size in bytes.
-    pub fn new(codec: CompressionType, input: &'a [u8], limit: usize) -> io::Result<Decompressor<'a>> {
+    pub(crate) fn new(codec: CompressionType, input: &'a [u8], limit: usize) -> io::Result<Decompressor<'a>> {
         let inner = match codec {
             CompressionType::None => Inner::None(input),
             CompressionType::Gzip => Inner::Gzip(gzip::Decoder::new(input)?),
@@ -173,7 +173,7 @@ impl<'a> Decompressor<'a> {
 
     /// As [`Decompressor::new`], for a message set of magic 0. The lz4 header checksum is ignored, because Kafka
     /// computed it wrongly in that format (KAFKA-3160).
-    pub fn of_magic_0(codec: CompressionType, input: &'a [u8], limit: usize) -> io::Result<Decompressor<'a>> {
+    pub(crate) fn of_magic_0(codec: CompressionType, input: &'a [u8], limit: usize) -> io::Result<Decompressor<'a>> {
         match codec {
             CompressionType::Lz4 => {
                 Ok(Decompressor { inner: Inner::Lz4(lz4::Decoder::with_any_header_checksum(input)?), left: limit })
@@ -254,7 +254,7 @@ pub fn compress(compression: Compression, input: &[u8], out: &mut Vec<u8>) -> io
 }
 
 /// Compresses what is written into a buffer, as it is written.
-pub struct Compressor {
+pub(crate) struct Compressor {
     inner: InnerCompressor,
 }
 
@@ -274,7 +274,7 @@ impl fmt::Debug for Compressor {
 
 impl Compressor {
     /// Appends to `out`.
-    pub fn new(compression: Compression, out: Vec<u8>) -> io::Result<Compressor> {
+    pub(crate) fn new(compression: Compression, out: Vec<u8>) -> io::Result<Compressor> {
         let inner = match compression {
             Compression::None => InnerCompressor::None(out),
             Compression::Gzip(level) => InnerCompressor::Gzip(gzip::encoder(out, level)),
@@ -286,7 +286,7 @@ impl Compressor {
     }
 
     /// Bytes in the buffer so far; what the codec still holds back is not counted.
-    pub fn written(&self) -> usize {
+    pub(crate) fn written(&self) -> usize {
         match &self.inner {
             InnerCompressor::None(out) => out.len(),
             InnerCompressor::Gzip(e) => e.get_ref().len(),
@@ -297,7 +297,7 @@ impl Compressor {
     }
 
     /// Writes what is buffered and the stream's end; gives the buffer back.
-    pub fn finish(self) -> io::Result<Vec<u8>> {
+    pub(crate) fn finish(self) -> io::Result<Vec<u8>> {
         match self.inner {
             InnerCompressor::None(out) => Ok(out),
             InnerCompressor::Gzip(e) => e.finish(),

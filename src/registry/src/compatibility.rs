@@ -80,7 +80,7 @@ fn incompatibilities(
     Ok(Vec::new())
 }
 
-pub fn require(state: &State, request: &Request, subject: &str, submitted: &SubmittedSchema) -> Result<()> {
+pub(crate) fn require(state: &State, request: &Request, subject: &str, submitted: &SubmittedSchema) -> Result<()> {
     let level = state.settings(Some(subject), submitted.strictness).level();
     let code = if legacy::applies_to(request) { Code::Conflict } else { Code::Incompatible };
     match incompatibilities(state, subject, submitted, level, None)?.join("; ") {
@@ -93,7 +93,7 @@ pub fn require(state: &State, request: &Request, subject: &str, submitted: &Subm
 }
 
 /// Handles `POST /compatibility/…`.
-pub fn check(state: &State, request: &Request, subject: &str, version: Option<Version>) -> Result<Value> {
+pub(crate) fn check(state: &State, request: &Request, subject: &str, version: Option<Version>) -> Result<Value> {
     let only = match version {
         None => None,
         Some(Version::Latest) => state.versions(subject, false).next_back(),

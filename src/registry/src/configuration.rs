@@ -28,7 +28,7 @@ fn no_mode(subject: &str) -> Error {
 }
 
 /// Returns the settings of a subject or a context. They always include the compatibility level that is applied.
-pub fn config(
+pub(crate) fn config(
     state: &State,
     subject: &Option<String>,
     defaults_to_global: bool,
@@ -44,7 +44,7 @@ pub fn config(
 }
 
 /// Merges the request's settings into the stored ones.
-pub fn set_config(state: &State, request: &Request, subject: Option<String>) -> Result<Decision> {
+pub(crate) fn set_config(state: &State, request: &Request, subject: Option<String>) -> Result<Decision> {
     let mut requested = request.body()?;
     // Confluent's server uses this name only in responses, and silently ignores it in a request.
     if !request.parameters.strictness.allows(Leniency::RegistryApi)
@@ -99,21 +99,21 @@ pub fn set_config(state: &State, request: &Request, subject: Option<String>) -> 
 }
 
 /// Deletes the configuration of a subject or context, and responds with its previous value.
-pub fn delete_config(state: &State, subject: Option<String>, strictness: Strictness) -> Result<Decision> {
+pub(crate) fn delete_config(state: &State, subject: Option<String>, strictness: Strictness) -> Result<Decision> {
     let before = config(state, &subject, false, strictness).map_err(|it| Code::SubjectNotFound.says(it.message))?;
     state.check_writable(subject.as_deref())?;
     let records = state.configs.contains_key(&subject).then_some(Record::Config { subject, settings: None });
     Ok(Decision { records: records.into_iter().collect(), reply: before.into() })
 }
 
-pub fn mode(state: &State, subject: &Option<String>, defaults_to_global: bool) -> Result<Value> {
+pub(crate) fn mode(state: &State, subject: &Option<String>, defaults_to_global: bool) -> Result<Value> {
     match subject.as_ref().filter(|name| !defaults_to_global && *name != GLOBAL) {
         Some(name) => Ok(json!({ "mode": state.modes.get(subject).ok_or_else(|| no_mode(name))? })),
         None => Ok(json!({ "mode": state.mode(subject.as_deref()) })),
     }
 }
 
-pub fn set_mode(state: &State, request: &Request, subject: Option<String>) -> Result<Decision> {
+pub(crate) fn set_mode(state: &State, request: &Request, subject: Option<String>) -> Result<Decision> {
     let requested = request.body()?.get("mode").cloned().unwrap_or_default();
     let mode = MODES.into_iter().find(|mode| requested.as_str().is_some_and(|name| name.eq_ignore_ascii_case(mode)));
     let mode = mode.ok_or_else(|| {
@@ -138,7 +138,7 @@ pub fn set_mode(state: &State, request: &Request, subject: Option<String>) -> Re
 }
 
 /// Deletes the mode of a subject or context. With `recursive`, the subjects of a context lose their modes too.
-pub fn delete_mode(state: &State, request: &Request, subject: Option<String>) -> Result<Decision> {
+pub(crate) fn delete_mode(state: &State, request: &Request, subject: Option<String>) -> Result<Decision> {
     let before = mode(state, &subject, false).map_err(|it| Code::SubjectNotFound.says(it.message))?;
     let scope = subject.as_deref().unwrap_or(DEFAULT);
     let is_covered = |own: &Option<String>| names::covers(scope, own.as_deref().unwrap_or(DEFAULT));

@@ -13,18 +13,18 @@ use crate::settings::Settings;
 use crate::version_property;
 use serde_json::{Value, json};
 
-pub const DEFAULT_METADATA: &str = "defaultMetadata";
-pub const OVERRIDE_METADATA: &str = "overrideMetadata";
+pub(crate) const DEFAULT_METADATA: &str = "defaultMetadata";
+pub(crate) const OVERRIDE_METADATA: &str = "overrideMetadata";
 
 #[derive(Debug)]
-pub struct ConfiguredMetadata {
+pub(crate) struct ConfiguredMetadata {
     defaults: Value,
     overrides: Value,
 }
 
 impl ConfiguredMetadata {
     /// Returns `None` if both settings are unset or empty.
-    pub fn of(settings: &Settings<'_>) -> Option<ConfiguredMetadata> {
+    pub(crate) fn of(settings: &Settings<'_>) -> Option<ConfiguredMetadata> {
         let read = |name| {
             let json = settings.get(name)?.to_string();
             // The registry sets `confluent:version` itself, so no stored version could match a configured value.
@@ -36,7 +36,7 @@ impl ConfiguredMetadata {
     }
 
     /// Merges the defaults, a schema's own metadata and the overrides, in that order. Returns canonical JSON.
-    pub fn apply(&self, own: Option<&str>) -> Result<String> {
+    pub(crate) fn apply(&self, own: Option<&str>) -> Result<String> {
         let mut merged = self.defaults.clone();
         merge(&mut merged, METADATA.canonical("metadata", own.unwrap_or("{}"))?);
         merge(&mut merged, self.overrides.clone());
@@ -44,7 +44,7 @@ impl ConfiguredMetadata {
     }
 
     /// Whether applying the settings would leave the metadata of a stored version unchanged.
-    pub fn is_applied_to(&self, stored: &Content) -> bool {
+    pub(crate) fn is_applied_to(&self, stored: &Content) -> bool {
         let own = stored.metadata.as_deref();
         self.apply(own).is_ok_and(|merged| METADATA.is_same(Some(&merged), own))
     }

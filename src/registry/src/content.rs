@@ -10,29 +10,29 @@ use ottla_base::ids::Uuid;
 use serde_json::{Map, Value, json};
 use std::sync::OnceLock;
 
-pub const AVRO: &str = "AVRO";
+pub(crate) const AVRO: &str = "AVRO";
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Reference {
+pub(crate) struct Reference {
     pub name: String,
     pub subject: String,
     pub version: i32,
 }
 
 impl Reference {
-    pub fn of(value: &Value) -> Option<Reference> {
+    pub(crate) fn of(value: &Value) -> Option<Reference> {
         let text = |field: &str| value[field].as_str().map(str::to_owned);
         Some(Reference { name: text("name")?, subject: text("subject")?, version: as_i32(&value["version"])? })
     }
 }
 
 /// Reads an id or a version. Like Jackson, this accepts a number in quotes.
-pub fn as_i32(value: &Value) -> Option<i32> {
+pub(crate) fn as_i32(value: &Value) -> Option<i32> {
     value.as_i64().and_then(|number| number.try_into().ok()).or_else(|| value.as_str()?.parse().ok())
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct Content {
+pub(crate) struct Content {
     /// The schema type. It is a string because `_schemas` may hold types that Ottla does not know.
     pub schema_type: String,
     pub text: String,
@@ -60,7 +60,7 @@ impl PartialEq for Content {
 
 impl Content {
     /// Reads the fields that a request and a record share. Returns `None` if one has the wrong type.
-    pub fn of(fields: &Map<String, Value>) -> Option<Content> {
+    pub(crate) fn of(fields: &Map<String, Value>) -> Option<Content> {
         let field = |name: &str| fields.get(name).filter(|value| !value.is_null());
         let references = field("references").map_or(Some(&[][..]), |all| all.as_array().map(Vec::as_slice))?;
         let object =
@@ -77,14 +77,14 @@ impl Content {
     }
 
     /// Reads the value of a record in `_schemas`.
-    pub fn of_record(fields: &Map<String, Value>) -> Option<Content> {
+    pub(crate) fn of_record(fields: &Map<String, Value>) -> Option<Content> {
         let bytes = fields.get("md5").and_then(Value::as_str).and_then(|digits| STANDARD.decode(digits).ok());
         let stored_guid = bytes.and_then(|bytes| Uuid::from_slice(&bytes).ok());
         Some(Content { stored_guid, ..Content::of(fields)? })
     }
 
     /// Adds the fields that [`Content::of_record`] reads.
-    pub fn write_record(&self, to: &mut Value) {
+    pub(crate) fn write_record(&self, to: &mut Value) {
         if let Some(guid) = self.stored_guid {
             to["md5"] = STANDARD.encode(guid.as_bytes()).into();
         }
@@ -92,12 +92,12 @@ impl Content {
     }
 
     /// Rejects the rules of a new version if clients could not run them.
-    pub fn check_rules(&self) -> Result<()> {
+    pub(crate) fn check_rules(&self) -> Result<()> {
         self.rules.iter().try_for_each(|json| contract::check_rules(&RULE_SET.canonical("ruleSet", json)?))
     }
 
     /// Canonicalizes the metadata and rules of a new version. Fails if clients could not parse them.
-    pub fn canonicalize_contract(&mut self) -> Result<()> {
+    pub(crate) fn canonicalize_contract(&mut self) -> Result<()> {
         for (name, shape, json) in [("metadata", METADATA, &mut self.metadata), ("ruleSet", RULE_SET, &mut self.rules)]
         {
             if let Some(json) = json {
@@ -108,7 +108,7 @@ impl Content {
     }
 
     /// Adds the fields that [`Content::of`] reads, with `text` as the schema. Empty fields are left out.
-    pub fn write(&self, text: &str, to: &mut Value) {
+    pub(crate) fn write(&self, text: &str, to: &mut Value) {
         to["schemaType"] = self.schema_type.as_str().into();
         if !self.references.is_empty() {
             let each = |it: &Reference| json!({ "name": it.name, "subject": it.subject, "version": it.version });
@@ -123,7 +123,7 @@ impl Content {
     }
 
     /// Returns the GUID that Confluent's registry gives to the same stored text.
-    pub fn guid(&self) -> Uuid {
+    pub(crate) fn guid(&self) -> Uuid {
         self.stored_guid.unwrap_or_else(|| self.digest(contract::Shape::hash))
     }
 
@@ -133,7 +133,7 @@ impl Content {
     }
 
     /// Returns all GUIDs by which records may name the schema. Earlier releases hashed metadata and rules as JSON text.
-    pub fn guids(&self) -> impl Iterator<Item = Uuid> + use<> {
+    pub(crate) fn guids(&self) -> impl Iterator<Item = Uuid> + use<> {
         let has_contract = self.metadata.is_some() || self.rules.is_some();
         let former = has_contract.then(|| self.digest(|_, json, hash| hash.update(json)));
         std::iter::once(self.guid()).chain(former)
@@ -154,17 +154,17 @@ impl Content {
     }
 
     /// Returns one of the `properties` in the metadata.
-    pub fn property(&self, name: &str) -> Option<Value> {
+    pub(crate) fn property(&self, name: &str) -> Option<Value> {
         serde_json::from_str::<Value>(self.metadata.as_ref()?).ok()?.get("properties")?.get(name).cloned()
     }
 
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let references = self.references.iter().map(|it| 200 + it.name.len() + 2 * it.subject.len());
         references.chain([&self.metadata, &self.rules].into_iter().flatten().map(String::len)).sum::<usize>()
             + self.text.len()
     }
 }
 
-pub fn hash(text: &str) -> [u8; 16] {
+pub(crate) fn hash(text: &str) -> [u8; 16] {
     Md5::digest(text).into()
 }

@@ -17,7 +17,7 @@ const MIGRATION_MODES: [&str; 3] = ["UPGRADE", "DOWNGRADE", "UPDOWN"];
 
 /// The type into which clients deserialize a value.
 #[derive(Clone, Copy, Debug)]
-pub enum Shape {
+pub(crate) enum Shape {
     Text,
     Flag,
     /// An enum: the allowed words, and the default.
@@ -29,13 +29,13 @@ pub enum Shape {
     Object(&'static [(&'static str, Shape)]),
 }
 
-pub const METADATA: Shape = Shape::Object(&[
+pub(crate) const METADATA: Shape = Shape::Object(&[
     ("tags", Shape::Map(&Shape::Set)),
     ("properties", Shape::Map(&Shape::Text)),
     ("sensitive", Shape::Set),
 ]);
 
-pub const RULE_SET: Shape = Shape::Object(&[
+pub(crate) const RULE_SET: Shape = Shape::Object(&[
     ("migrationRules", Shape::List(&RULE)),
     ("domainRules", Shape::List(&RULE)),
     ("encodingRules", Shape::List(&RULE)),
@@ -58,14 +58,14 @@ const RULE: Shape = Shape::Object(&[
 
 /// Hashes of a schema's metadata and rule set, so that a look-up need not parse those of each version.
 #[derive(Clone, Copy, Debug)]
-pub struct Fingerprints {
+pub(crate) struct Fingerprints {
     metadata: Option<[u8; 16]>,
     unversioned_metadata: Option<[u8; 16]>,
     rules: Option<[u8; 16]>,
 }
 
 impl Fingerprints {
-    pub fn of(content: &Content) -> Fingerprints {
+    pub(crate) fn of(content: &Content) -> Fingerprints {
         let unversioned = content.metadata.as_deref().and_then(version_property::removed);
         Fingerprints {
             metadata: content.metadata.as_deref().map(|json| METADATA.fingerprint(json)),
@@ -75,7 +75,7 @@ impl Fingerprints {
     }
 
     /// Whether a stored version has the submitted metadata and rules. A part that was not submitted is ignored.
-    pub fn are_found_in(&self, stored: &Content) -> bool {
+    pub(crate) fn are_found_in(&self, stored: &Content) -> bool {
         let stored = || stored.fingerprints.get_or_init(|| Fingerprints::of(stored));
         (self.metadata.is_none() || [stored().metadata, stored().unversioned_metadata].contains(&self.metadata))
             && (self.rules.is_none() || self.rules == stored().rules)
@@ -83,7 +83,7 @@ impl Fingerprints {
 
     /// Confluent's rule: a part that was not submitted must be absent. Only `confluent:version` may be missing on one
     /// side, and if it was submitted, it must name the stored version.
-    pub fn are_exactly_in(&self, stored: &Content, names_its_version: bool) -> bool {
+    pub(crate) fn are_exactly_in(&self, stored: &Content, names_its_version: bool) -> bool {
         let stored = stored.fingerprints.get_or_init(|| Fingerprints::of(stored));
         let or_empty = |metadata: Option<[u8; 16]>| metadata.unwrap_or_else(|| METADATA.fingerprint("{}"));
         let has_metadata = match (self.unversioned_metadata, stored.unversioned_metadata) {
@@ -97,13 +97,13 @@ impl Fingerprints {
 
 impl Shape {
     /// Returns the canonical value of this JSON text. Fails if clients could not parse it.
-    pub fn canonical(self, name: &str, json: &str) -> Result<Value> {
+    pub(crate) fn canonical(self, name: &str, json: &str) -> Result<Value> {
         let value = serde_json::from_str(json).map_err(|why| Code::BadRequest.says(format!("{name}: {why}")))?;
         self.read(&[name], value)
     }
 
     /// Whether both are absent, or have the same value.
-    pub fn is_same(self, one: Option<&str>, other: Option<&str>) -> bool {
+    pub(crate) fn is_same(self, one: Option<&str>, other: Option<&str>) -> bool {
         one == other || one.map(|json| self.fingerprint(json)) == other.map(|json| self.fingerprint(json))
     }
 
@@ -112,7 +112,7 @@ impl Shape {
     }
 
     /// Adds the value to a GUID, as Confluent's registry does. A value that cannot be parsed is hashed as raw text.
-    pub fn hash(self, json: &str, hash: &mut Md5) {
+    pub(crate) fn hash(self, json: &str, hash: &mut Md5) {
         match self.canonical("", json) {
             Ok(value) => self.hash_value(&value, hash),
             Err(_) => hash.update(json),
@@ -200,12 +200,12 @@ fn is_empty(value: &Value) -> bool {
     value.as_array().is_some_and(Vec::is_empty) || value.as_object().is_some_and(Map::is_empty)
 }
 
-pub fn java_order(one: &str, other: &str) -> Ordering {
+pub(crate) fn java_order(one: &str, other: &str) -> Ordering {
     one.encode_utf16().cmp(other.encode_utf16())
 }
 
 /// Rejects a canonical rule set that clients can parse but not run.
-pub fn check_rules(rule_set: &Value) -> Result<()> {
+pub(crate) fn check_rules(rule_set: &Value) -> Result<()> {
     let mut names = BTreeSet::new();
     for list in ["migrationRules", "domainRules", "encodingRules"] {
         for rule in rule_set[list].as_array().into_iter().flatten() {

@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 const ALREADY_SOFT_DELETED: &str = "is already soft-deleted; permanent=true deletes it permanently";
 const NOT_SOFT_DELETED: &str = "has to be deleted without permanent=true first";
 
-pub fn delete_subject(state: &State, subject: &str, is_permanent: bool) -> Result<Decision> {
+pub(crate) fn delete_subject(state: &State, subject: &str, is_permanent: bool) -> Result<Decision> {
     state.versions(subject, true).next().ok_or_else(|| no_subject(subject))?;
     state.check_writable(Some(subject))?;
     let rejected = |code: Code, why: &str| Err(code.says(format!("Subject '{subject}' {why}")));
@@ -39,7 +39,7 @@ pub fn delete_subject(state: &State, subject: &str, is_permanent: bool) -> Resul
     Ok(Decision { records, reply: json!(versions).into() })
 }
 
-pub fn delete_version(state: &State, subject: &str, version: Version, is_permanent: bool) -> Result<Decision> {
+pub(crate) fn delete_version(state: &State, subject: &str, version: Version, is_permanent: bool) -> Result<Decision> {
     let (version, stored) = state.find(subject, version, true)?;
     state.check_writable(Some(subject))?;
     let rejected =
@@ -62,7 +62,7 @@ pub fn delete_version(state: &State, subject: &str, version: Version, is_permane
 }
 
 /// Deletes an empty context. Its configuration and mode are kept, as in Confluent, and so is its highest id.
-pub fn delete_context(state: &State, context: String) -> Result<Decision> {
+pub(crate) fn delete_context(state: &State, context: String) -> Result<Decision> {
     if [DEFAULT, GLOBAL].contains(&context.as_str()) {
         return Err(Code::NotPermitted.says(format!("The context {} cannot be deleted", names::shown(&context))));
     }
@@ -95,7 +95,7 @@ fn check_unreferenced(
 }
 
 /// Returns the records of a permanent deletion. The highest ids come first, so that no split of the batch loses them.
-pub fn tombstones(state: &State, places: &[SubjectVersion]) -> Vec<Record> {
+pub(crate) fn tombstones(state: &State, places: &[SubjectVersion]) -> Vec<Record> {
     let contexts = BTreeSet::from_iter(places.iter().map(|(subject, _)| names::context_of(subject)));
     let kept = contexts.into_iter().filter_map(|name| {
         let context = state.context(name);

@@ -13,12 +13,12 @@ const MARK: &str = "__enc__";
 const NAMED_MAX: usize = 20;
 
 /// Warns of the subjects that have been loaded.
-pub fn warn_of_all(state: &State) {
+pub(crate) fn warn_of_all(state: &State) {
     warn(&subjects(state));
 }
 
 /// Warns of a record that is about to be replayed, unless its subject has had a warning.
-pub fn warn_of_record(state: &State, record: &Record) {
+pub(crate) fn warn_of_record(state: &State, record: &Record) {
     warn(new_subject(state, record).as_slice());
 }
 

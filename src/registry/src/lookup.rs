@@ -30,11 +30,11 @@ use ottla_base::work_memory::Denied;
 use ottla_config::strict::{Leniency, Strictness};
 use ottla_schema::Work;
 
-pub type Found<'a> = Option<(i32, &'a Stored)>;
+pub(crate) type Found<'a> = Option<(i32, &'a Stored)>;
 
 /// A submitted schema, for a search by meaning.
 #[derive(Clone, Copy, Debug)]
-pub struct Sought<'a> {
+pub(crate) struct Sought<'a> {
     /// The stored form of `parsed`, which may be normalized.
     pub content: &'a Content,
     pub parsed: &'a Parsed,
@@ -51,7 +51,7 @@ struct Hashes {
 }
 
 /// Finds `sent` by its text, without parsing. `versions` has the newest first.
-pub fn by_text<'a>(
+pub(crate) fn by_text<'a>(
     sent: &Content,
     strictness: Strictness,
     versions: impl Iterator<Item = (i32, &'a Stored)>,
@@ -75,7 +75,7 @@ pub fn by_text<'a>(
 }
 
 /// Finds a schema that is stored in another layout.
-pub fn by_meaning<'a>(
+pub(crate) fn by_meaning<'a>(
     state: &State,
     sought: Sought<'_>,
     versions: impl Iterator<Item = (i32, &'a Stored)>,

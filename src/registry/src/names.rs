@@ -8,9 +8,9 @@
 
 use crate::errors::{Code, Error, Result};
 
-pub const DEFAULT: &str = "";
+pub(crate) const DEFAULT: &str = "";
 /// This context has no subjects. Its configuration and mode apply where no narrower one is set.
-pub const GLOBAL: &str = ":.__GLOBAL:";
+pub(crate) const GLOBAL: &str = ":.__GLOBAL:";
 /// The wildcard for all contexts, in a query parameter.
 pub const ANY: &str = ":*:";
 const SUBJECT_BYTES_MAX: usize = 1000;

@@ -14,12 +14,12 @@ use percent_encoding::percent_decode_str;
 const UNSUPPORTED: [&str; 7] =
     ["aliases", "associationType", "deletedAsNegative", "findTags", "lifecycle", "resourceType", "ruleType"];
 /// Ottla's own parameter, which [`crate::legacy::mark`] adds.
-pub const LEGACY_FIELDS: &str = "legacyFields";
+pub(crate) const LEGACY_FIELDS: &str = "legacyFields";
 /// Ottla's own parameter, which [`crate::strict::admit`] adds.
-pub const STRICT_MARK: &str = "ottlaStrict=true";
+pub(crate) const STRICT_MARK: &str = "ottlaStrict=true";
 
 #[derive(Clone, Debug, Default)]
-pub struct Parameters {
+pub(crate) struct Parameters {
     /// The context of the base path.
     pub base: String,
     pub context_prefix: String,
@@ -53,7 +53,7 @@ pub struct Parameters {
 
 impl Parameters {
     /// Parses a query string. `base` is the context of the base path.
-    pub fn of(query: &str, base: &str) -> Result<Parameters> {
+    pub(crate) fn of(query: &str, base: &str) -> Result<Parameters> {
         let mut all = Parameters { base: base.to_owned(), ..Parameters::default() };
         if query.split('&').any(|pair| pair == STRICT_MARK) {
             all.strictness = Strictness::strict(None);
@@ -120,17 +120,17 @@ impl Parameters {
     }
 
     /// Returns the part of a list that `offset` and `limit` ask for.
-    pub fn page<I: Iterator>(&self, all: I) -> impl Iterator<Item = I::Item> + use<I> {
+    pub(crate) fn page<I: Iterator>(&self, all: I) -> impl Iterator<Item = I::Item> + use<I> {
         all.skip(self.offset).take(self.limit.unwrap_or(usize::MAX))
     }
 
     /// Whether `deleted` and `deletedOnly` ask for an entry that is soft-deleted, or for one that is not.
-    pub fn wants(&self, is_deleted: bool) -> bool {
+    pub(crate) fn wants(&self, is_deleted: bool) -> bool {
         if self.deleted_only { is_deleted } else { !is_deleted || self.deleted }
     }
 }
 
-pub fn decoded(text: &str) -> Result<String> {
+pub(crate) fn decoded(text: &str) -> Result<String> {
     let decoded = percent_decode_str(text).decode_utf8();
     Ok(decoded.map_err(|_| Code::BadRequest.says(format!("'{text}' is not UTF-8")))?.into_owned())
 }

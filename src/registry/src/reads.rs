@@ -24,7 +24,7 @@ fn text(state: &State, request: &Request, content: &Content) -> Result<String> {
 }
 
 /// Returns a version in the JSON form that most routes reply with.
-pub fn version_json(state: &State, request: &Request, subject: &str, version: i32, stored: &Stored) -> Result<Value> {
+pub(crate) fn version_json(state: &State, request: &Request, subject: &str, version: i32, stored: &Stored) -> Result<Value> {
     let mut value = with_text(request, subject, version, stored, &text(state, request, &stored.content)?);
     if value.get("references").is_some() {
         qualify_references(request, &stored.content, &mut value)?;
@@ -72,12 +72,12 @@ fn text_reply(state: &State, request: &Request, content: &Content) -> Result<Rep
     Ok(Reply { status: 200, body: text(state, request, content)?.into() })
 }
 
-pub fn contexts(state: &State, request: &Request) -> Result<Reply> {
+pub(crate) fn contexts(state: &State, request: &Request) -> Result<Reply> {
     let wanted = state.contexts().map(names::shown).filter(|name| name.starts_with(&request.parameters.context_prefix));
     list(request.parameters.page(wanted).map(|name| Ok(name.into())))
 }
 
-pub fn subjects(state: &State, request: &Request) -> Result<Reply> {
+pub(crate) fn subjects(state: &State, request: &Request) -> Result<Reply> {
     let parameters = &request.parameters;
     let all = state.subjects(parameters.subject_prefix.as_deref().unwrap_or(ANY));
     let wanted = all.filter(|(_, all)| parameters.wants(all.values().rev().all(|it| it.is_deleted)));
@@ -85,7 +85,7 @@ pub fn subjects(state: &State, request: &Request) -> Result<Reply> {
 }
 
 /// Lists schemas in their stored form. Another `format` would make one request parse every schema.
-pub fn schemas(state: &State, request: &Request) -> Result<Reply> {
+pub(crate) fn schemas(state: &State, request: &Request) -> Result<Reply> {
     let parameters = &request.parameters;
     let count = if parameters.latest_only { 1 } else { usize::MAX };
     let all = state.subjects(parameters.subject_prefix.as_deref().unwrap_or(DEFAULT)).flat_map(|(name, _)| {
@@ -114,14 +114,14 @@ fn list(items: impl Iterator<Item = Result<Value>>) -> Result<Reply> {
     Ok(Reply { status: 200, body: (text + "]").into() })
 }
 
-pub fn versions(state: &State, request: &Request, subject: &str) -> Result<Reply> {
+pub(crate) fn versions(state: &State, request: &Request, subject: &str) -> Result<Reply> {
     let parameters = &request.parameters;
     state.versions(subject, parameters.wants(true)).next().ok_or_else(|| no_subject(subject))?;
     let wanted = state.versions(subject, true).filter(|(_, stored)| parameters.wants(stored.is_deleted));
     list(parameters.page(wanted).map(|(version, _)| Ok(version.into())))
 }
 
-pub fn version(state: &State, request: &Request, subject: &str, version: Version, aspect: Aspect) -> Result<Reply> {
+pub(crate) fn version(state: &State, request: &Request, subject: &str, version: Version, aspect: Aspect) -> Result<Reply> {
     let parameters = &request.parameters;
     // On this route, Confluent counts a soft-deleted subject as present, and so reports a missing version.
     let with_deleted = parameters.deleted || (version, aspect) == (Version::Latest, Aspect::ReferencedBy);
@@ -137,7 +137,7 @@ pub fn version(state: &State, request: &Request, subject: &str, version: Version
     }
 }
 
-pub fn schema(state: &State, request: &Request, key: &SchemaKey, aspect: Aspect) -> Result<Reply> {
+pub(crate) fn schema(state: &State, request: &Request, key: &SchemaKey, aspect: Aspect) -> Result<Reply> {
     let parameters = &request.parameters;
     let found = search::by_key(state, key, &parameters.subject)?;
     let Stored { id, content, .. } = found.stored;

@@ -34,7 +34,7 @@ const FAILED_LOOK_UPS_MAX: u64 = 20;
 
 /// The body of a request that submits a schema. The text is still as the client sent it.
 #[derive(Clone, Debug)]
-pub struct SchemaRequest {
+pub(crate) struct SchemaRequest {
     content: Content,
     normalization: Normalization,
     id: Option<i32>,
@@ -52,7 +52,7 @@ enum Lookup<'a> {
 
 /// A submitted schema, parsed and in its stored form.
 #[derive(Debug)]
-pub struct SubmittedSchema {
+pub(crate) struct SubmittedSchema {
     pub content: Content,
     pub parsed: Parsed,
     pub work: Work,
@@ -67,7 +67,7 @@ pub struct SubmittedSchema {
 
 impl SchemaRequest {
     /// Reads the request's body. With `with_deleted`, references may name soft-deleted versions.
-    pub fn of(state: &State, request: &Request, subject: &str, with_deleted: bool) -> Result<SchemaRequest> {
+    pub(crate) fn of(state: &State, request: &Request, subject: &str, with_deleted: bool) -> Result<SchemaRequest> {
         let body = request.body_without(&UNSUPPORTED)?;
         let strictness = request.parameters.strictness;
         if !strictness.allows(Leniency::RegistryApi) && body.get("schemaType").is_some_and(|name| name == "") {
@@ -118,7 +118,7 @@ impl SchemaRequest {
         Ok(SchemaRequest { content, normalization, id, version, strictness, is_normalizing_seed, purpose })
     }
 
-    pub fn parse(self, state: &State) -> Result<SubmittedSchema> {
+    pub(crate) fn parse(self, state: &State) -> Result<SubmittedSchema> {
         let SchemaRequest { mut content, normalization, id, version, strictness, is_normalizing_seed, .. } = self;
         let mut work = Work::default();
         let mut parsed = Parsed::of(&content, state, &mut work)?;
@@ -283,12 +283,12 @@ impl SchemaRequest {
 
 impl SubmittedSchema {
     /// Runs the checks for new versions, unless the subject already has this text.
-    pub fn check_text(&self, state: &State, request: &Request, subject: &str) -> Result<()> {
+    pub(crate) fn check_text(&self, state: &State, request: &Request, subject: &str) -> Result<()> {
         let is_stored = state.versions(subject, false).any(|(_, it)| it.content.text == self.content.text);
         if is_stored { Ok(()) } else { self.parsed.check_new(request.parameters.strictness) }
     }
 
-    pub fn inherit(&mut self, state: &State, subject: &str) {
+    pub(crate) fn inherit(&mut self, state: &State, subject: &str) {
         inherit(&mut self.content, state, subject);
     }
 }
@@ -335,7 +335,7 @@ fn positive(body: &Map<String, Value>, name: &str) -> Result<Option<i32>> {
 }
 
 /// Handles a lookup. If only strict mode hides the schema, the error says so.
-pub fn look_up(state: &State, request: &Request, subject: &str) -> Result<Value> {
+pub(crate) fn look_up(state: &State, request: &Request, subject: &str) -> Result<Value> {
     look_up_in_contexts(state, request, subject).map_err(|error| {
         if error.code != Code::SchemaNotFound || request.parameters.strictness.allows(Leniency::RegistryLookup) {
             return error;
@@ -389,7 +389,7 @@ fn look_up_in_contexts(state: &State, request: &Request, subject: &str) -> Resul
     Err(first_error.unwrap_or_else(|| no_subject(subject)))
 }
 
-pub fn register(state: &State, request: &Request, subject: &str) -> Result<Decision> {
+pub(crate) fn register(state: &State, request: &Request, subject: &str) -> Result<Decision> {
     let is_import = state.mode(Some(subject)) == IMPORT;
     // Look up before checking the mode, because serializers register at every startup, even in a read-only registry.
     let mut submitted = match SchemaRequest::of(state, request, subject, is_import)?.find_registered(state, subject)? {
@@ -440,7 +440,7 @@ pub fn register(state: &State, request: &Request, subject: &str) -> Result<Decis
 ///
 /// This needs no import mode, which brokers that start together would switch off for each other, and which a killed
 /// broker would leave on.
-pub fn seed(state: &State, request: &Request, subject: &str) -> Result<Decision> {
+pub(crate) fn seed(state: &State, request: &Request, subject: &str) -> Result<Decision> {
     let body = request.body()?;
     let is_set = |name: &str| body.get(name) == Some(&Value::Bool(true));
     let sent = SchemaRequest::of(state, request, subject, true)?;

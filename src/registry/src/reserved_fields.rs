@@ -6,12 +6,12 @@ use crate::errors::Result;
 use crate::parsed::{Parsed, invalid};
 use std::collections::BTreeSet;
 
-pub const VALIDATE_FIELDS: &str = "validateFields";
+pub(crate) const VALIDATE_FIELDS: &str = "validateFields";
 const PROPERTY: &str = "confluent:reserved";
 const VIOLATIONS_MAX: usize = 100;
 
 /// Returns a message for each violation by the `new` version, whose schema is `parsed`.
-pub fn violations(new: &Content, parsed: &Parsed, previous: Option<&Content>) -> Vec<String> {
+pub(crate) fn violations(new: &Content, parsed: &Parsed, previous: Option<&Content>) -> Vec<String> {
     let reserved = reserved_by(new);
     let reserved_before = previous.map(reserved_by).unwrap_or_default();
     let removed = reserved_before.difference(&reserved).map(|name| {
@@ -24,7 +24,7 @@ pub fn violations(new: &Content, parsed: &Parsed, previous: Option<&Content>) ->
 }
 
 /// Rejects a top-level name with the prefix `$$`, which Confluent reserves. Only JSON Schema can have one.
-pub fn check_names(parsed: &Parsed) -> Result<()> {
+pub(crate) fn check_names(parsed: &Parsed) -> Result<()> {
     match parsed.top_level_fields().into_iter().find(|name| name.starts_with("$$")) {
         Some(name) => Err(invalid(format!("the property {name:?} starts with $$, which {VALIDATE_FIELDS} forbids"))),
         None => Ok(()),

@@ -62,7 +62,7 @@ impl fmt::Display for Name<'_> {
 }
 
 /// Returns the notes that retire all schemas of `state`.
-pub fn notes(state: &State) -> Vec<Note> {
+pub(crate) fn notes(state: &State) -> Vec<Note> {
     let image = &*state.metadata;
     let mut by_id = BTreeMap::<_, (Name<'_>, Vec<SubjectVersion>)>::new();
     for (place, stored) in state.in_scope(names::GLOBAL) {
@@ -103,12 +103,12 @@ fn records(state: &State, places: &[SubjectVersion]) -> String {
     Value::Array(records).to_string()
 }
 
-pub fn highest_id(image: &MetadataImage, context: &str) -> i32 {
+pub(crate) fn highest_id(image: &MetadataImage, context: &str) -> i32 {
     image.note(NoteKind::HighestSchemaId, context).and_then(|id| id.parse().ok()).unwrap_or(0)
 }
 
 /// Returns the id that `content` had, if its references still lead to the same texts.
-pub fn id_of(state: &State, content: &Content) -> Option<i32> {
+pub(crate) fn id_of(state: &State, content: &Content) -> Option<i32> {
     let guid = content.guid();
     let texts = |content: &Content, state: &State| {
         referenced(content, state).ok().map(|all| Vec::from_iter(all.iter().map(|it| it.text.to_owned())))
@@ -124,7 +124,7 @@ pub fn id_of(state: &State, content: &Content) -> Option<i32> {
 }
 
 /// Serves a deserializer's request for a retired schema, or for a version that such a schema references.
-pub fn read(image: &MetadataImage, request: &Request) -> Option<Reply> {
+pub(crate) fn read(image: &MetadataImage, request: &Request) -> Option<Reply> {
     let candidates = |is_wanted: &dyn Fn(&Name<'_>) -> bool, context: &str| {
         let mut names = Vec::from_iter(Name::all(image).filter(|name| is_wanted(name)));
         names.sort_by_key(|name| (name.context != context, Reverse(name.id)));

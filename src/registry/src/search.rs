@@ -19,7 +19,7 @@ use crate::state::{State, SubjectVersion};
 use ottla_base::ids::Uuid;
 
 #[derive(Clone, Debug)]
-pub struct Found<'a> {
+pub(crate) struct Found<'a> {
     pub subject: String,
     pub version: i32,
     pub stored: &'a Stored,
@@ -33,7 +33,7 @@ impl<'a> Found<'a> {
 
 /// Finds a schema by id or GUID. `subject` is the query parameter: a subject, a context alone, or `:*:name` from a
 /// reader that cannot know the context.
-pub fn by_key<'a>(state: &'a State, key: &SchemaKey, subject: &str) -> Result<Found<'a>> {
+pub(crate) fn by_key<'a>(state: &'a State, key: &SchemaKey, subject: &str) -> Result<Found<'a>> {
     let subject = state.unaliased(subject);
     let (found, name) = match key {
         SchemaKey::Id(id) => (by_id(state, *id, &subject)?, id.to_string()),
@@ -114,7 +114,7 @@ fn by_guid<'a>(state: &'a State, guid: Uuid, subject: &str) -> Result<Option<Fou
     }
 }
 
-pub fn by_version<'a>(state: &'a State, subject: &str, version: Version, with_deleted: bool) -> Result<Found<'a>> {
+pub(crate) fn by_version<'a>(state: &'a State, subject: &str, version: Version, with_deleted: bool) -> Result<Found<'a>> {
     let find = |subject: String| {
         state.find(&subject, version, with_deleted).map(|(version, stored)| Found { subject, version, stored })
     };
@@ -131,7 +131,7 @@ pub fn by_version<'a>(state: &'a State, subject: &str, version: Version, with_de
 }
 
 /// Returns the subjects of the same name in the other contexts. A subject that names its context has none.
-pub fn in_other_contexts<'a>(state: &'a State, subject: &'a str) -> impl Iterator<Item = String> {
+pub(crate) fn in_other_contexts<'a>(state: &'a State, subject: &'a str) -> impl Iterator<Item = String> {
     let others = state.contexts().skip(1).take_while(move |_| names::context_of(subject) == DEFAULT);
     others.map(move |context| format!("{context}{subject}"))
 }

@@ -68,17 +68,17 @@ pub(crate) struct Settings<'a> {
 }
 
 impl<'a> Settings<'a> {
-    pub fn get(&self, name: &str) -> Option<&'a Value> {
+    pub(crate) fn get(&self, name: &str) -> Option<&'a Value> {
         self.configs.iter().find_map(|config| config.get(name))
     }
 
-    pub fn level(&self) -> CompatibilityLevel {
+    pub(crate) fn level(&self) -> CompatibilityLevel {
         let stored = self.get(LEVEL).and_then(|level| CompatibilityLevel::parse(level.as_str()?).ok());
         stored.unwrap_or(self.default_level)
     }
 
     /// Returns every setting with the value that applies.
-    pub fn merged(&self) -> Map<String, Value> {
+    pub(crate) fn merged(&self) -> Map<String, Value> {
         self.configs.iter().rev().flat_map(|config| Map::clone(config)).collect()
     }
 }
@@ -93,13 +93,13 @@ impl State {
     }
 
     /// Returns the subject that this name is an alias for, or else the name itself.
-    pub fn unaliased(&self, subject: &str) -> String {
+    pub(crate) fn unaliased(&self, subject: &str) -> String {
         let alias = self.configs.get(&Some(subject.to_owned())).and_then(|settings| settings.get("alias")?.as_str());
         let alias = alias.filter(|alias| !alias.is_empty());
         alias.map_or_else(|| subject.to_owned(), |alias| names::within(names::context_of(subject), alias))
     }
 
-    pub fn mode(&self, subject: Option<&str>) -> &str {
+    pub(crate) fn mode(&self, subject: Option<&str>) -> &str {
         let modes = scopes(subject).map(|scope| self.modes.get(&scope).map(String::as_str));
         if modes.contains(&Some(OVERRIDE)) || self.modes.get(&None).is_some_and(|mode| mode == OVERRIDE) {
             return OVERRIDE;
@@ -108,7 +108,7 @@ impl State {
     }
 
     /// Rejects a change unless the mode allows it. Unknown modes, such as FORWARD, allow no changes.
-    pub fn check_writable(&self, subject: Option<&str>) -> Result<()> {
+    pub(crate) fn check_writable(&self, subject: Option<&str>) -> Result<()> {
         match self.mode(subject) {
             READ_WRITE | IMPORT => Ok(()),
             mode => {

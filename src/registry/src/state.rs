@@ -19,10 +19,10 @@ use std::sync::Arc;
 /// The memory that a version or a setting is charged, in addition to its texts.
 const ENTRY_BYTES: usize = 500;
 
-pub type SubjectVersion = (Arc<str>, i32);
+pub(crate) type SubjectVersion = (Arc<str>, i32);
 
 #[derive(Debug, Default)]
-pub struct State {
+pub(crate) struct State {
     subjects: BTreeMap<Arc<str>, BTreeMap<i32, Stored>>,
     /// A deleted context stays here with its highest id, because records with its ids may still exist.
     contexts: BTreeMap<String, Context>,
@@ -39,7 +39,7 @@ pub struct State {
 }
 
 #[derive(Debug, Default)]
-pub struct Context {
+pub(crate) struct Context {
     by_id: BTreeSet<(i32, SubjectVersion)>,
     pub highest_id: i32,
     /// The value of [`Record::HighestId`]: the highest id at the time of the last permanent deletion.
@@ -62,7 +62,7 @@ fn setting_bytes(value: &Value) -> usize {
 }
 
 impl State {
-    pub fn replay(&mut self, record: Record) {
+    pub(crate) fn replay(&mut self, record: Record) {
         match record {
             Record::Schema { subject, version, stored } => self.put(&subject, version, stored),
             Record::Config { subject, settings } => {
@@ -145,24 +145,24 @@ impl State {
         }
     }
 
-    pub fn context(&self, context: &str) -> &Context {
+    pub(crate) fn context(&self, context: &str) -> &Context {
         self.contexts.get(context).unwrap_or(&UNUSED)
     }
 
     /// Returns the contexts that exist, the default one first.
-    pub fn contexts(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn contexts(&self) -> impl Iterator<Item = &str> {
         let others =
             self.contexts.iter().filter(|(name, it)| *name != DEFAULT && (it.has_record || !it.by_id.is_empty()));
         std::iter::once(DEFAULT).chain(others.map(|(name, _)| name.as_str()))
     }
 
     /// Returns the contexts that may have assigned this id, including deleted ones.
-    pub fn contexts_that_reached(&self, id: i32) -> impl Iterator<Item = (&str, &Context)> {
+    pub(crate) fn contexts_that_reached(&self, id: i32) -> impl Iterator<Item = (&str, &Context)> {
         self.contexts.iter().filter(move |(_, it)| id <= it.highest_id).map(|(name, it)| (name.as_str(), it))
     }
 
     /// Returns the subjects that begin with `prefix`, which names a context as a subject does, or all by `:*:`.
-    pub fn subjects<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a Arc<str>, &'a BTreeMap<i32, Stored>)> {
+    pub(crate) fn subjects<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a Arc<str>, &'a BTreeMap<i32, Stored>)> {
         let in_any = prefix.strip_prefix(ANY);
         let start = if in_any.is_some() { "" } else { prefix };
         let from = self.subjects.range::<str, _>((Bound::Included(start), Bound::Unbounded));
@@ -173,14 +173,14 @@ impl State {
     }
 
     /// Returns every version of a subject or of a context. The global context stands for all.
-    pub fn in_scope<'a>(&'a self, scope: &'a str) -> impl Iterator<Item = (SubjectVersion, &'a Stored)> {
+    pub(crate) fn in_scope<'a>(&'a self, scope: &'a str) -> impl Iterator<Item = (SubjectVersion, &'a Stored)> {
         let subjects = self.subjects(if scope == GLOBAL { ANY } else { scope });
         let subjects = subjects.filter(move |(subject, _)| names::covers(scope, subject));
         subjects.flat_map(|(name, all)| all.iter().map(|(version, stored)| ((Arc::clone(name), *version), stored)))
     }
 
     /// Returns the subject's versions, the oldest first.
-    pub fn versions<'a>(
+    pub(crate) fn versions<'a>(
         &'a self,
         subject: &str,
         with_deleted: bool,
@@ -189,12 +189,12 @@ impl State {
         all.filter(move |(_, stored)| with_deleted || !stored.is_deleted).map(|(version, stored)| (*version, stored))
     }
 
-    pub fn at(&self, subject: &str, version: i32) -> Option<&Stored> {
+    pub(crate) fn at(&self, subject: &str, version: i32) -> Option<&Stored> {
         self.subjects.get(subject)?.get(&version)
     }
 
     /// Finds a version. As in Confluent, `Latest` is never a soft-deleted one, even `with_deleted`.
-    pub fn find(&self, subject: &str, version: Version, with_deleted: bool) -> Result<(i32, &Stored)> {
+    pub(crate) fn find(&self, subject: &str, version: Version, with_deleted: bool) -> Result<(i32, &Stored)> {
         self.versions(subject, with_deleted).next_back().ok_or_else(|| no_subject(subject))?;
         match version {
             Version::Latest => self.versions(subject, false).next_back().ok_or_else(|| no_version(-1)),
@@ -214,7 +214,7 @@ impl State {
         places.filter_map(|(_, place)| Some((place, self.at(&place.0, place.1)?)))
     }
 
-    pub fn of_id<'a>(
+    pub(crate) fn of_id<'a>(
         &'a self,
         context: &str,
         id: i32,
@@ -223,17 +223,17 @@ impl State {
     }
 
     /// Returns the subject's oldest version with this id.
-    pub fn id_in_subject(&self, subject: &str, id: i32) -> Option<(&SubjectVersion, &Stored)> {
+    pub(crate) fn id_in_subject(&self, subject: &str, id: i32) -> Option<(&SubjectVersion, &Stored)> {
         let versions = (id, (Arc::from(subject), i32::MIN))..=(id, (Arc::from(subject), i32::MAX));
         let (_, place) = self.context(names::context_of(subject)).by_id.range(versions).next()?;
         Some((place, self.at(subject, place.1)?))
     }
 
-    pub fn of_guid(&self, guid: Uuid) -> impl Iterator<Item = (&SubjectVersion, &Stored)> {
+    pub(crate) fn of_guid(&self, guid: Uuid) -> impl Iterator<Item = (&SubjectVersion, &Stored)> {
         self.found(&self.by_guid, guid)
     }
 
-    pub fn referrers(&self, place: SubjectVersion) -> impl Iterator<Item = (&SubjectVersion, &Stored)> {
+    pub(crate) fn referrers(&self, place: SubjectVersion) -> impl Iterator<Item = (&SubjectVersion, &Stored)> {
         self.found(&self.referrers, place)
     }
 }

@@ -17,7 +17,7 @@ use ottla_schema::protobuf::confluent::Normalization;
 
 /// What happens if the schema is not found.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Purpose {
+pub(crate) enum Purpose {
     /// The request fails.
     LookUp,
     /// The schema becomes a new version.
@@ -25,7 +25,7 @@ pub enum Purpose {
 }
 
 /// Searches for `sent`, whose stored form is `sought`. A text that exceeds a limit in Confluent's layout is not found.
-pub fn find<'a, V: Iterator<Item = (i32, &'a Stored)>>(
+pub(crate) fn find<'a, V: Iterator<Item = (i32, &'a Stored)>>(
     state: &State,
     sent: &Content,
     normalization: Normalization,

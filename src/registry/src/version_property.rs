@@ -10,23 +10,23 @@ use serde_json::{Map, Value};
 const NAME: &str = "confluent:version";
 
 /// Sets the property of a new version if an older one has the same content, or if the metadata has the property.
-pub fn update(state: &State, subject: &str, version: i32, content: &mut Content) {
+pub(crate) fn update(state: &State, subject: &str, version: i32, content: &mut Content) {
     if is_set(content) || state.versions(subject, false).any(|(_, it)| *it.content == *content) {
         content.metadata = Some(metadata_with(content, version.to_string().into()));
     }
 }
 
-pub fn is_set(content: &Content) -> bool {
+pub(crate) fn is_set(content: &Content) -> bool {
     content.property(NAME).is_some()
 }
 
 /// Returns the version that the property names.
-pub fn number(content: &Content) -> Option<i32> {
+pub(crate) fn number(content: &Content) -> Option<i32> {
     as_i32(&content.property(NAME)?)
 }
 
 /// Returns stored metadata without the property, as the registering client sent it.
-pub fn removed(json: &str) -> Option<String> {
+pub(crate) fn removed(json: &str) -> Option<String> {
     let mut metadata: Value = serde_json::from_str(json).ok()?;
     metadata.get_mut("properties")?.as_object_mut()?.shift_remove(NAME)?;
     Some(metadata.to_string())

@@ -53,11 +53,11 @@ use std::task::{Context, Poll};
 pub use watch::{Change, Slot, Watch};
 
 /// Session id of a fetch without session.
-pub const INVALID_SESSION_ID: i32 = 0;
+pub(crate) const INVALID_SESSION_ID: i32 = 0;
 /// The epoch of a fetch that requests a new session.
-pub const INITIAL_EPOCH: i32 = 0;
+pub(crate) const INITIAL_EPOCH: i32 = 0;
 /// The epoch of a sessionless fetch. If the fetch has a session id, that session is closed.
-pub const FINAL_EPOCH: i32 = -1;
+pub(crate) const FINAL_EPOCH: i32 = -1;
 
 /// The memory of one partition in a session, including spare capacity and its entry among the replica's watchers.
 pub const PARTITION_BYTES: usize = 384;

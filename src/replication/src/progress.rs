@@ -26,7 +26,7 @@ mod tests;
 use crate::partition::Acks;
 use ottla_base::errors::KafkaError;
 
-pub use ottla_metadata::partition::WITNESSES_MIN;
+pub(crate) use ottla_metadata::partition::WITNESSES_MIN;
 
 pub const SAMPLE_INTERVAL_MS: u64 = 500;
 /// The minimum stall timeout. A busy but healthy disk can delay a write for a second or two.
@@ -251,7 +251,7 @@ impl ReplicaHealth {
 
 /// The in-sync followers of a leader that is about to take some of them out of the ISR.
 #[derive(Clone, Copy, Debug)]
-pub struct Followers {
+pub(crate) struct Followers {
     pub count: usize,
     /// The number of followers that have stopped fetching although the controller still gets their heartbeats.
     pub silent_and_alive: usize,
@@ -263,7 +263,7 @@ pub struct Followers {
 
 impl Followers {
     /// Whether the leader should leave the ISR instead of its followers.
-    pub fn take_over(&self) -> bool {
+    pub(crate) fn take_over(&self) -> bool {
         self.silent_and_alive == self.count
             && self.count >= self.min_isr.max(WITNESSES_MIN)
             && self.have_all_acknowledged

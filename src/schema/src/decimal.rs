@@ -3,11 +3,11 @@
 use std::cmp::Ordering;
 use std::fmt;
 
-pub const DIGITS_MAX: usize = 1000;
+pub(crate) const DIGITS_MAX: usize = 1000;
 const EXPONENT_MAX: u64 = 999_999_999;
 
 /// Returns a JSON number as Java's `BigDecimal` prints it, with all its digits, or `None` if it exceeds the limits.
-pub fn stored(text: &str) -> Option<String> {
+pub(crate) fn stored(text: &str) -> Option<String> {
     let (is_negative, digits, exponent) = parts(text)?;
     let is_within =
         digits.len() <= DIGITS_MAX && (exponent + digits.len().max(1) as i64).unsigned_abs() <= EXPONENT_MAX;
@@ -78,7 +78,7 @@ impl Decimal {
         Some(if self.digits.is_empty() { 0 } else { self.digits.len() + zeros })
     }
 
-    pub fn is_integer(&self) -> bool {
+    pub(crate) fn is_integer(&self) -> bool {
         self.exponent >= 0
     }
 

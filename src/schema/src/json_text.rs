@@ -19,10 +19,10 @@ const AVRO_DEPTH_MAX: usize = 4 * DEPTH_MAX;
 const EXACT_MAX: f64 = (1u64 << 53) as f64;
 
 /// The members of an object. A repeated key keeps its first position and its last value.
-pub type Members = IndexMap<String, Json>;
+pub(crate) type Members = IndexMap<String, Json>;
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum Json {
+pub(crate) enum Json {
     Null,
     Bool(bool),
     /// The number as it is printed. Avro's NaN and infinities include their quotes.
@@ -34,7 +34,7 @@ pub enum Json {
 
 /// The JSON syntax to accept. The dialects also differ in their limits and in some error messages.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Dialect {
+pub(crate) enum Dialect {
     /// Jackson as Avro uses it: comments are allowed, and a number with a fraction or an exponent is a double.
     Avro,
     /// RFC 8259, for JSON Schema and Protobuf. A number keeps all its digits, as Java's `BigDecimal` does.
@@ -42,7 +42,7 @@ pub enum Dialect {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-pub enum Keys {
+pub(crate) enum Keys {
     AsWritten,
     Sorted,
     /// Sorted, and with one spelling for each number: equal values have equal texts.
@@ -50,12 +50,12 @@ pub enum Keys {
 }
 
 /// Parses one JSON value. An error begins with `what`, such as "the record".
-pub fn parse(text: &str, what: &str, dialect: Dialect) -> Result<Json, Invalid> {
+pub(crate) fn parse(text: &str, what: &str, dialect: Dialect) -> Result<Json, Invalid> {
     Parser::new(text, what, dialect).document()
 }
 
 /// Parses a JSON Schema. As in Confluent's registry, text after an object is ignored. `values` counts across calls.
-pub fn parse_schema(text: &str, what: &str, values: &mut usize) -> Result<Json, Invalid> {
+pub(crate) fn parse_schema(text: &str, what: &str, values: &mut usize) -> Result<Json, Invalid> {
     let mut parser = Parser { values: *values, ..Parser::new(text, what, Dialect::Strict) };
     let schema = if parser.peek() == Some(b'{') { parser.value(0) } else { parser.document() };
     *values = parser.values;
@@ -68,7 +68,7 @@ pub fn canonical_json(text: &str) -> Option<String> {
 }
 
 /// Checks that `text` is one JSON value, without building it.
-pub fn check(text: &str, what: &str) -> Result<(), Invalid> {
+pub(crate) fn check(text: &str, what: &str) -> Result<(), Invalid> {
     Parser { keeps_values: false, ..Parser::new(text, what, Dialect::Strict) }.document().map(drop)
 }
 
@@ -303,7 +303,7 @@ fn is_whitespace(byte: &u8) -> bool {
 
 impl Json {
     /// Returns a double as Jackson prints it: by `Double.toString`, and in quotes if it is not finite.
-    pub fn double(value: f64) -> Json {
+    pub(crate) fn double(value: f64) -> Json {
         Json::Number(if value.is_nan() {
             r#""NaN""#.to_owned()
         } else if value.is_infinite() {
@@ -317,24 +317,24 @@ impl Json {
     }
 
     /// Returns a float with the digits that it needs, not with those of the double that equals it.
-    pub fn float(value: f32) -> Json {
+    pub(crate) fn float(value: f32) -> Json {
         Json::double(format!("{value:e}").parse().unwrap_or(f64::NAN))
     }
 
-    pub fn as_str(&self) -> Option<&str> {
+    pub(crate) fn as_str(&self) -> Option<&str> {
         if let Json::String(text) = self { Some(text) } else { None }
     }
 
-    pub fn as_number(&self) -> Option<&str> {
+    pub(crate) fn as_number(&self) -> Option<&str> {
         if let Json::Number(text) = self { Some(text) } else { None }
     }
 
-    pub fn as_int(&self) -> Option<i32> {
+    pub(crate) fn as_int(&self) -> Option<i32> {
         self.as_number()?.parse().ok()
     }
 
     /// Estimates the memory of a copy.
-    pub fn memory_bytes(&self) -> usize {
+    pub(crate) fn memory_bytes(&self) -> usize {
         let inside = match self {
             Json::Null | Json::Bool(_) => 0,
             Json::Number(text) | Json::String(text) => text.len(),
@@ -345,13 +345,13 @@ impl Json {
     }
 
     /// Prints without spaces. The escapes and the order of sorted keys are Java's.
-    pub fn print(&self, keys: Keys) -> String {
+    pub(crate) fn print(&self, keys: Keys) -> String {
         let mut out = String::new();
         self.write(keys, &mut out);
         out
     }
 
-    pub fn write(&self, keys: Keys, out: &mut String) {
+    pub(crate) fn write(&self, keys: Keys, out: &mut String) {
         match self {
             Json::Null => out.push_str("null"),
             Json::Bool(value) => out.push_str(if *value { "true" } else { "false" }),
@@ -383,20 +383,20 @@ impl Json {
 }
 
 /// Writes a comma, unless the next item is the first of its array or object.
-pub fn separate(out: &mut String) {
+pub(crate) fn separate(out: &mut String) {
     if !out.ends_with(['[', '{']) {
         out.push(',');
     }
 }
 
 /// Writes a member's name and colon, preceded by a comma if needed.
-pub fn key(name: &str, out: &mut String) {
+pub(crate) fn key(name: &str, out: &mut String) {
     separate(out);
     quote(name, out);
     out.push(':');
 }
 
-pub fn quote(text: &str, out: &mut String) {
+pub(crate) fn quote(text: &str, out: &mut String) {
     out.push('"');
     for letter in text.chars() {
         match letter {
@@ -414,12 +414,12 @@ pub fn quote(text: &str, out: &mut String) {
 }
 
 /// Compares like Java's `String.compareTo`.
-pub fn java_order(one: &str, other: &str) -> Ordering {
+pub(crate) fn java_order(one: &str, other: &str) -> Ordering {
     one.encode_utf16().cmp(other.encode_utf16())
 }
 
 /// Parses an integer, which may also be written like `1.0` or `1e3`.
-pub fn integer<T: TryFrom<i128>>(text: &str) -> Option<T> {
+pub(crate) fn integer<T: TryFrom<i128>>(text: &str) -> Option<T> {
     let whole = || text.parse::<f64>().ok().filter(|number| number.fract() == 0.0 && number.abs() < EXACT_MAX);
     T::try_from(text.parse().ok().or_else(|| whole().map(|number| number as i128))?).ok()
 }

@@ -9,7 +9,7 @@ use crate::{DECODED_BYTES_MAX, Invalid};
 
 /// A reservation that grows in steps, because each step of a large one takes a lock.
 #[derive(Debug, Default)]
-pub struct Memory {
+pub(crate) struct Memory {
     reservation: Reservation,
     /// The sum of what was added. A caller that has freed memory may lower it, so that the reservation is reused.
     pub bytes: usize,
@@ -17,12 +17,12 @@ pub struct Memory {
 
 impl Memory {
     /// Reserves memory for parsing a JSON text, and for printing or encoding the result.
-    pub fn for_json(text: &str) -> Result<Memory, Invalid> {
+    pub(crate) fn for_json(text: &str) -> Result<Memory, Invalid> {
         let mut memory = Memory::default();
         memory.add_json(text).map(|()| memory)
     }
 
-    pub fn add_json(&mut self, text: &str) -> Result<(), Invalid> {
+    pub(crate) fn add_json(&mut self, text: &str) -> Result<(), Invalid> {
         // Signs within strings count too, because a comment in Avro could hide where a string begins.
         let weight = |byte| match byte {
             b'{' => 320,
@@ -33,13 +33,13 @@ impl Memory {
         self.add(text.bytes().map(weight).sum())
     }
 
-    pub fn add(&mut self, bytes: usize) -> Result<(), Invalid> {
+    pub(crate) fn add(&mut self, bytes: usize) -> Result<(), Invalid> {
         self.bytes = self.bytes.saturating_add(bytes);
         self.add_buffer(0)
     }
 
     /// Also covers a buffer that grows by doubling to `length` bytes. This replaces the buffer of an earlier call.
-    pub fn add_buffer(&mut self, length: usize) -> Result<(), Invalid> {
+    pub(crate) fn add_buffer(&mut self, length: usize) -> Result<(), Invalid> {
         let bytes = self.bytes.saturating_add(length.saturating_mul(2));
         if bytes <= self.reservation.bytes() {
             return Ok(());
@@ -88,7 +88,7 @@ pub struct DecodedText {
 }
 
 /// Returns an upper bound for the size of bytes as a JSON string.
-pub fn quoted_bytes(bytes: &[u8]) -> usize {
+pub(crate) fn quoted_bytes(bytes: &[u8]) -> usize {
     let size = |byte: &u8| match byte {
         ..b' ' => 6,
         b'"' | b'\\' => 2,

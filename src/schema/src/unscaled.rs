@@ -8,13 +8,13 @@ use std::fmt::Write;
 use crate::decimal::Decimal;
 
 /// The most digits of a decimal, and also the most places. PostgreSQL's largest precision is half of this.
-pub const DIGITS_MAX: usize = 2000;
+pub(crate) const DIGITS_MAX: usize = 2000;
 const DIGITS_PER_LIMB: usize = 9;
 const DECIMAL_BASE: u64 = 1_000_000_000;
 const BINARY_BASE: u64 = 1 << 32;
 
 #[derive(Debug, PartialEq, Eq)]
-pub struct Unscaled {
+pub(crate) struct Unscaled {
     is_negative: bool,
     /// At most [`DIGITS_MAX`] digits, without leading zeros. Zero has none.
     digits: String,
@@ -22,18 +22,18 @@ pub struct Unscaled {
 
 impl Unscaled {
     /// Returns `None` if the number has more than `scale` places, or then has too many digits.
-    pub fn of(number: &Decimal, scale: usize) -> Option<Unscaled> {
+    pub(crate) fn of(number: &Decimal, scale: usize) -> Option<Unscaled> {
         let length = number.precision_at(scale).filter(|length| *length <= DIGITS_MAX)?;
         Some(Unscaled { is_negative: number.is_negative, digits: format!("{:0<length$}", number.digits) })
     }
 
     /// Reads the digits of a number such as `-12.50`, and ignores its point.
-    pub fn of_digits(text: &str) -> Option<Unscaled> {
+    pub(crate) fn of_digits(text: &str) -> Option<Unscaled> {
         Unscaled::of(&Decimal::parse(&text.replace('.', ""))?, 0)
     }
 
     /// Returns `None` if the value has too many digits.
-    pub fn of_bytes(bytes: &[u8]) -> Option<Unscaled> {
+    pub(crate) fn of_bytes(bytes: &[u8]) -> Option<Unscaled> {
         // A byte holds more than two digits.
         let mut bytes = Some(significant(bytes)).filter(|it| it.len() <= DIGITS_MAX / 2)?.to_vec();
         let is_negative = bytes.first().is_some_and(|first| *first >= 0x80);
@@ -49,12 +49,12 @@ impl Unscaled {
         (digits.len() <= DIGITS_MAX).then_some(Unscaled { is_negative, digits })
     }
 
-    pub fn precision(&self) -> usize {
+    pub(crate) fn precision(&self) -> usize {
         self.digits.len()
     }
 
     /// Returns `size` bytes, or else as few as possible. Returns `None` if the value needs more than `size`.
-    pub fn bytes(&self, size: Option<usize>) -> Option<Vec<u8>> {
+    pub(crate) fn bytes(&self, size: Option<usize>) -> Option<Vec<u8>> {
         let limb = |chunk: &[u8]| chunk.iter().fold(0, |limb, digit| limb * 10 + u64::from(digit - b'0'));
         let limbs =
             rebase::<DECIMAL_BASE, BINARY_BASE>(self.digits.as_bytes().rchunks(DIGITS_PER_LIMB).rev().map(limb));
@@ -69,7 +69,7 @@ impl Unscaled {
     }
 
     /// Prints the value with `scale` places. Precondition: `scale` is at most [`DIGITS_MAX`].
-    pub fn text(&self, scale: usize) -> String {
+    pub(crate) fn text(&self, scale: usize) -> String {
         let digits = format!("{:0>1$}", self.digits, scale + 1);
         let (whole, places) = digits.split_at(digits.len() - scale);
         [if self.is_negative { "-" } else { "" }, whole, if scale > 0 { "." } else { "" }, places].concat()
@@ -77,7 +77,7 @@ impl Unscaled {
 }
 
 /// Removes the leading bytes that only repeat the sign.
-pub fn significant(mut bytes: &[u8]) -> &[u8] {
+pub(crate) fn significant(mut bytes: &[u8]) -> &[u8] {
     while let [0, ..0x80, ..] | [0xff, 0x80..=0xff, ..] = bytes {
         bytes = &bytes[1..];
     }

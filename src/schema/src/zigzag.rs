@@ -2,21 +2,21 @@
 
 use prost::encoding::encode_varint;
 
-pub fn encode(number: i64) -> u64 {
+pub(crate) fn encode(number: i64) -> u64 {
     ((number << 1) ^ (number >> 63)) as u64
 }
 
-pub fn decode(bits: u64) -> i64 {
+pub(crate) fn decode(bits: u64) -> i64 {
     (bits >> 1) as i64 ^ -((bits & 1) as i64)
 }
 
 /// Writes an Avro number.
-pub fn write(number: i64, out: &mut Vec<u8>) {
+pub(crate) fn write(number: i64, out: &mut Vec<u8>) {
     encode_varint(encode(number), out);
 }
 
 /// Reads an Avro number, or returns `None` if it has more than 10 bytes. As in Java, bits beyond 64 are ignored.
-pub fn read<E>(mut next_byte: impl FnMut() -> Result<[u8; 1], E>) -> Result<Option<i64>, E> {
+pub(crate) fn read<E>(mut next_byte: impl FnMut() -> Result<[u8; 1], E>) -> Result<Option<i64>, E> {
     let mut bits = 0u64;
     for shift in (0..64).step_by(7) {
         let [byte] = next_byte()?;

@@ -186,7 +186,7 @@ impl Keys {
     }
 
     /// Hashes the SASL settings that apply to this listener, and to its mechanism if one is selected.
-    pub fn sasl_fingerprint(&self) -> Vec<u8> {
+    pub(crate) fn sasl_fingerprint(&self) -> Vec<u8> {
         let of_listener = format!("listener.name.{}.", self.listener().unwrap_or_default());
         let is_of_logins = |key: &str| key.starts_with("sasl.") || key == "connections.max.reauth.ms";
         let counts = |key: &str| match (key.strip_prefix(&of_listener).unwrap_or(key), &self.mechanism) {

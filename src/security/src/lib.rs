@@ -25,7 +25,7 @@ macro_rules! opaque {
 pub mod http;
 pub mod jaas;
 mod java_options;
-pub mod kerberos;
+mod kerberos;
 pub mod keys;
 pub mod kubernetes;
 mod replace;

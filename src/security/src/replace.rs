@@ -3,7 +3,7 @@
 use ottla_java::pattern::{Groups, Pattern, TooManySteps};
 
 /// Replaces the first `count` matches. A `$` that names no group stays as it is.
-pub fn replace(pattern: &Pattern, text: &str, replacement: &str, count: usize) -> Result<String, TooManySteps> {
+pub(crate) fn replace(pattern: &Pattern, text: &str, replacement: &str, count: usize) -> Result<String, TooManySteps> {
     let (mut out, mut copied) = (String::new(), 0);
     for groups in pattern.find_all(text)?.iter().take(count) {
         out.push_str(&text[copied..groups.range().start]);
@@ -14,7 +14,7 @@ pub fn replace(pattern: &Pattern, text: &str, replacement: &str, count: usize) -
 }
 
 /// Whether Java accepts a replacement: each `$` names a group, and no backslash is left over at the end.
-pub fn is_valid(pattern: &Pattern, replacement: &str) -> bool {
+pub(crate) fn is_valid(pattern: &Pattern, replacement: &str) -> bool {
     let mut letters = replacement.chars();
     while let Some(letter) = letters.next() {
         match letter {

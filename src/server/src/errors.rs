@@ -36,7 +36,7 @@ pub fn append(failure: &AppendFailure) -> KafkaError {
 }
 
 /// Whether Kafka reports the log start offset with this failure (`ReplicaManager.appendRecordsToLeader`).
-pub fn has_log_start_offset(failure: &AppendFailure) -> bool {
+pub(crate) fn has_log_start_offset(failure: &AppendFailure) -> bool {
     match failure {
         AppendFailure::NotLeader | AppendFailure::NotEnoughReplicas { .. } => false,
         AppendFailure::Log(error) => match error {

@@ -17,7 +17,7 @@ pub(crate) enum Checksum {
 }
 
 impl Checksum {
-    pub fn of(text: &str) -> Checksum {
+    pub(crate) fn of(text: &str) -> Checksum {
         let text = text.strip_suffix('\n').unwrap_or(text);
         let (content, found) = text.split_at(text.trim_end_matches([' ', '\t']).len());
         // A corrupt checksum must not be mistaken for a missing one.

@@ -27,7 +27,7 @@ pub(crate) struct ObjectKeys {
 }
 
 impl ObjectKeys {
-    pub fn new(settings: &Settings, root: String, url_prefix: &str) -> std::result::Result<ObjectKeys, ConfigError> {
+    pub(crate) fn new(settings: &Settings, root: String, url_prefix: &str) -> std::result::Result<ObjectKeys, ConfigError> {
         const FIELDS_KEY: &str = "custom.metadata.fields.include";
         let prefix = format!("{url_prefix}{}", settings.get("key.prefix").unwrap_or_default());
         if prefix.starts_with('/') || Path::parse(format!("{root}{prefix}x")).is_err() {
@@ -44,7 +44,7 @@ impl ObjectKeys {
         Ok(ObjectKeys { root, prefix, included: FIELDS.map(|field| listed.contains(&field)) })
     }
 
-    pub fn of(&self, segment: &RemoteSegment, suffix: &str) -> Result<Path> {
+    pub(crate) fn of(&self, segment: &RemoteSegment, suffix: &str) -> Result<Path> {
         let mut prefix = self.prefix.clone();
         let mut main = main_part(segment);
         if let Some(custom) = segment.custom_metadata.as_deref().filter(|custom| !custom.is_empty()) {
@@ -61,12 +61,12 @@ impl ObjectKeys {
     }
 
     /// Returns the path of an object that belongs to no segment.
-    pub fn under_prefix(&self, name: &str) -> Result<Path> {
+    pub(crate) fn under_prefix(&self, name: &str) -> Result<Path> {
         Ok(Path::parse(format!("{}{}{name}", self.root, self.prefix))?)
     }
 
     /// Returns the custom metadata of a segment whose objects have `size` bytes together.
-    pub fn custom_metadata(&self, segment: &RemoteSegment, size: u64) -> Result<Option<Bytes>> {
+    pub(crate) fn custom_metadata(&self, segment: &RemoteSegment, size: u64) -> Result<Option<Bytes>> {
         let mut tags = Tags::default();
         for (tag, is_included) in (0u32..).zip(self.included) {
             tags.put(tag, is_included, |out| {

@@ -18,7 +18,7 @@ pub(crate) struct Settings {
 
 impl Settings {
     /// Reads the settings, and rejects unsupported ones.
-    pub fn of(config: &BrokerConfig) -> Result<Settings, ConfigError> {
+    pub(crate) fn of(config: &BrokerConfig) -> Result<Settings, ConfigError> {
         let classes = [
             (keys::REMOTE_LOG_STORAGE_MANAGER_CLASS_NAME, MANAGER),
             (keys::REMOTE_LOG_METADATA_MANAGER_CLASS_NAME, METADATA_MANAGER),
@@ -50,33 +50,33 @@ impl Settings {
         Ok(settings)
     }
 
-    pub fn get(&self, key: &str) -> Option<&str> {
+    pub(crate) fn get(&self, key: &str) -> Option<&str> {
         self.values.get(key).map(String::as_str)
     }
 
     /// Returns the settings that begin with `prefix`, without it.
-    pub fn below(&self, prefix: &str) -> BTreeMap<String, String> {
+    pub(crate) fn below(&self, prefix: &str) -> BTreeMap<String, String> {
         let strip = |(key, value): (&String, &String)| Some((key.strip_prefix(prefix)?.to_owned(), value.clone()));
         self.values.iter().filter_map(strip).collect()
     }
 
-    pub fn required(&self, key: &str) -> Result<&str, ConfigError> {
+    pub(crate) fn required(&self, key: &str) -> Result<&str, ConfigError> {
         self.get(key).ok_or_else(|| ConfigError(format!("tiered storage needs {}{key}, or {STORAGE_URL}", self.prefix)))
     }
 
-    pub fn flag(&self, key: &str) -> Result<Option<bool>, ConfigError> {
+    pub(crate) fn flag(&self, key: &str) -> Result<Option<bool>, ConfigError> {
         let parse = |text: &str| text.to_lowercase().parse().map_err(|_| self.invalid(key, "it must be true or false"));
         self.get(key).map(parse).transpose()
     }
 
-    pub fn number(&self, key: &str, allowed: RangeInclusive<u64>) -> Result<Option<u64>, ConfigError> {
+    pub(crate) fn number(&self, key: &str, allowed: RangeInclusive<u64>) -> Result<Option<u64>, ConfigError> {
         let rejection =
             || self.invalid(key, format!("it must be a number from {} to {}", allowed.start(), allowed.end()));
         self.get(key).map(|text| text.parse().ok().filter(|n| allowed.contains(n)).ok_or_else(rejection)).transpose()
     }
 
     /// Builds the error for a setting. It names the value unless that is a secret.
-    pub fn invalid(&self, key: &str, why: impl Display) -> ConfigError {
+    pub(crate) fn invalid(&self, key: &str, why: impl Display) -> ConfigError {
         let is_secret = key.strip_prefix("storage.").is_some_and(ottla_config::secrets::is_secret_of_store);
         let shown = self.get(key).map_or("not set", |value| if is_secret { "[hidden]" } else { value });
         let shown = ottla_config::secrets::shown(key, shown);

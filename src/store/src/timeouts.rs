@@ -50,7 +50,7 @@ pub(crate) struct Call {
 }
 
 impl Timeouts {
-    pub fn new(settings: &Settings) -> std::result::Result<Timeouts, ConfigError> {
+    pub(crate) fn new(settings: &Settings) -> std::result::Result<Timeouts, ConfigError> {
         let read = |key| Ok(settings.number(key, 1..=i64::MAX as u64)?.map(|ms| ms.min(u32::MAX.into())));
         let call_ms: Option<u64> = read("storage.s3.api.call.timeout")?;
         let attempt_ms = read("storage.s3.api.call.attempt.timeout")?;
@@ -60,17 +60,17 @@ impl Timeouts {
         })
     }
 
-    pub fn of_call(call: Duration) -> Timeouts {
+    pub(crate) fn of_call(call: Duration) -> Timeouts {
         Timeouts { call, attempt: None }
     }
 
-    pub fn begin(self, kind: CallKind) -> Call {
+    pub(crate) fn begin(self, kind: CallKind) -> Call {
         let idle_max = if kind == CallKind::Read { self.call } else { self.call * WRITE_FACTOR };
         Call { kind, idle_max, last_progress: Arc::new(Mutex::new(Instant::now())) }
     }
 
     /// Runs a call of `object_store` until it ends or makes no more progress.
-    pub async fn watch<T>(self, kind: CallKind, work: impl Future<Output = object_store::Result<T>>) -> Result<T> {
+    pub(crate) async fn watch<T>(self, kind: CallKind, work: impl Future<Output = object_store::Result<T>>) -> Result<T> {
         let call = self.begin(kind);
         tokio::select! {
             biased;
@@ -80,7 +80,7 @@ impl Timeouts {
     }
 
     /// Returns how long a request's first attempt may be idle before another connection is tried.
-    pub fn attempt_idle_max(self, method: &Method, body_bytes: usize) -> Duration {
+    pub(crate) fn attempt_idle_max(self, method: &Method, body_bytes: usize) -> Duration {
         // A POST completes an upload. That can be slow, and some stores reject a repeated completion.
         if method == Method::POST {
             return self.call;
@@ -91,20 +91,20 @@ impl Timeouts {
 
 impl Call {
     /// Returns the call that [`Timeouts::watch`] runs in this task.
-    pub fn current() -> Option<Call> {
+    pub(crate) fn current() -> Option<Call> {
         CALL.try_with(Call::clone).ok()
     }
 
-    pub fn note_progress(&self) {
+    pub(crate) fn note_progress(&self) {
         *self.last_progress.lock() = Instant::now();
     }
 
-    pub fn last_progress(&self) -> Instant {
+    pub(crate) fn last_progress(&self) -> Instant {
         *self.last_progress.lock()
     }
 
     /// Waits until there has been no progress for `limit`. The time before `since` does not count.
-    pub async fn idle_for(&self, limit: Duration, since: Instant) {
+    pub(crate) async fn idle_for(&self, limit: Duration, since: Instant) {
         loop {
             let deadline = self.last_progress().max(since) + limit;
             if deadline <= Instant::now() {

@@ -37,13 +37,13 @@ pub(crate) struct Parts<'a> {
 }
 
 impl Uploads {
-    pub fn new(timeouts: Timeouts, bytes_per_second: Option<u64>) -> Uploads {
+    pub(crate) fn new(timeouts: Timeouts, bytes_per_second: Option<u64>) -> Uploads {
         let is_stopping = watch::Sender::new(false);
         Uploads { timeouts, bytes_per_second, busy_until: Mutex::default(), is_stopping, open: RwLock::default() }
     }
 
     /// Waits until the rate limit admits `bytes`.
-    pub async fn pace(&self, bytes: u64) {
+    pub(crate) async fn pace(&self, bytes: u64) {
         let Some(rate) = self.bytes_per_second else { return };
         let turn = {
             let mut busy_until = self.busy_until.lock();
@@ -54,7 +54,7 @@ impl Uploads {
     }
 
     /// Begins a multipart upload. `create` is the call that opens it in the store.
-    pub async fn begin(
+    pub(crate) async fn begin(
         &self,
         create: impl Future<Output = object_store::Result<Box<dyn MultipartUpload>>>,
     ) -> Result<Parts<'_>> {
@@ -67,7 +67,7 @@ impl Uploads {
     }
 
     /// Runs `work`, unless [`Uploads::stop`] is called first.
-    pub async fn unless_stopped(&self, work: impl Future<Output = Result<()>>) -> Result<()> {
+    pub(crate) async fn unless_stopped(&self, work: impl Future<Output = Result<()>>) -> Result<()> {
         let mut is_stopping = self.is_stopping.subscribe();
         tokio::select! {
             done = work => done,
@@ -76,7 +76,7 @@ impl Uploads {
     }
 
     /// Waits until every multipart upload is aborted. No other begins afterwards.
-    pub async fn stop(&self) {
+    pub(crate) async fn stop(&self) {
         self.is_stopping.send_replace(true);
         drop(self.open.write().await);
     }
@@ -85,7 +85,7 @@ impl Uploads {
 impl Parts<'_> {
     /// Adds bytes, and waits until another part may be sent. All parts but the last have the same size, as Cloudflare
     /// R2 requires.
-    pub async fn write(&mut self, mut bytes: Bytes) -> Result<()> {
+    pub(crate) async fn write(&mut self, mut bytes: Bytes) -> Result<()> {
         while !bytes.is_empty() {
             let remaining = PART_BYTES as usize - self.buffer.content_length();
             self.buffer.push(bytes.split_to(remaining.min(bytes.len())));
@@ -98,7 +98,7 @@ impl Parts<'_> {
     }
 
     /// Completes the upload if all was `written`. Otherwise, or if that fails, aborts it.
-    pub async fn finish(mut self, written: Result<()>) -> Result<()> {
+    pub(crate) async fn finish(mut self, written: Result<()>) -> Result<()> {
         let uploads = self.uploads;
         let completed = match written {
             Ok(()) => uploads.unless_stopped(self.complete()).await,

@@ -21,10 +21,10 @@ use ottla_net::time::MovableClock;
 use ottla_security::{JavaOptions, Keys, sasl};
 
 /// The SASL/PLAIN users of the listener named PLAINTEXT.
-pub const PLAIN_USERS: &str = "listener.name.plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
+pub(crate) const PLAIN_USERS: &str = "listener.name.plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
     username=admin password=admin user_admin=admin user_alice=alice user_bob=bob;";
 
-pub const SETTINGS: &[&str] = &[
+pub(crate) const SETTINGS: &[&str] = &[
     PLAIN_USERS,
     "listener.name.plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
     "listener.name.plaintext.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;",
@@ -44,16 +44,16 @@ fn with_guarded(more: &[&str], test: impl FnOnce(&Broker, &MovableClock)) {
     crate::node::clock::with_clock(&[SETTINGS, more].concat(), test);
 }
 
-pub fn handshake(client: &mut Client, mechanism: &str, version: i16) -> SaslHandshakeResponse {
+pub(crate) fn handshake(client: &mut Client, mechanism: &str, version: i16) -> SaslHandshakeResponse {
     client.call(&SaslHandshakeRequest::default().with_mechanism(s(mechanism)), version)
 }
 
-pub fn authenticate(client: &mut Client, message: impl Into<Vec<u8>>) -> SaslAuthenticateResponse {
+pub(crate) fn authenticate(client: &mut Client, message: impl Into<Vec<u8>>) -> SaslAuthenticateResponse {
     client.call(&SaslAuthenticateRequest::default().with_auth_bytes(message.into().into()), 2)
 }
 
 /// Logs in with these JAAS options, and returns the last response.
-pub fn log_in(client: &mut Client, mechanism: &str, options: &str) -> SaslAuthenticateResponse {
+pub(crate) fn log_in(client: &mut Client, mechanism: &str, options: &str) -> SaslAuthenticateResponse {
     let jaas = format!("org.apache.kafka.common.security.plain.PlainLoginModule required {options};");
     let keys = Keys::new(
         [("sasl.mechanism".into(), mechanism.into()), ("sasl.jaas.config".into(), jaas)].into(),
@@ -78,14 +78,14 @@ fn connect_as(broker: &Broker, user: &str) -> Client {
     connect_at(broker.address, user)
 }
 
-pub fn connect_at(address: std::net::SocketAddr, user: &str) -> Client {
+pub(crate) fn connect_at(address: std::net::SocketAddr, user: &str) -> Client {
     let mut client = Client::connect(address);
     assert_eq!(plain(&mut client, user).error_code, 0);
     client
 }
 
 /// An entry for a literal name, from every host.
-pub fn acl(permission: Permission, user: &str, operation: Operation, on: ResourceType, name: &str) -> AclCreation {
+pub(crate) fn acl(permission: Permission, user: &str, operation: Operation, on: ResourceType, name: &str) -> AclCreation {
     let entry = AclCreation::default()
         .with_principal(s(&format!("User:{user}")))
         .with_host(s("*"))

@@ -47,7 +47,7 @@ fn options(dir: &Path, seed: &str) -> Options {
 }
 
 /// Sends a request that must succeed to the URL in `file`.
-pub fn http(file: &Path, request: &str, body: &str) -> Value {
+pub(super) fn http(file: &Path, request: &str, body: &str) -> Value {
     let address = std::fs::read_to_string(file).unwrap().trim().strip_prefix("http://").unwrap().parse().unwrap();
     let headers = format!("Host: localhost\r\nConnection: close\r\nContent-Length: {}", body.len());
     let response = send(address, &format!("{request} HTTP/1.1\r\n{headers}\r\n\r\n{body}"));

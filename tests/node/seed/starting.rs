@@ -7,18 +7,18 @@ use kafka_protocol::messages::MetadataRequest;
 use ottla_broker::boot::{self, Options};
 use std::path::Path;
 
-pub fn options(dir: &Path, seed: &str, settings: &[&str]) -> Options {
+pub(super) fn options(dir: &Path, seed: &str, settings: &[&str]) -> Options {
     let path = dir.join("seed.yaml");
     std::fs::write(&path, seed).unwrap();
     Options { seed: Some(path), schema_registry: Some("0".into()), ..Broker::options(dir, settings) }
 }
 
-pub fn start(dir: &Path, seed: &str) -> Broker {
+pub(super) fn start(dir: &Path, seed: &str) -> Broker {
     Broker::of(options(dir, seed, &[]))
 }
 
 /// The values of the first partition.
-pub fn texts(client: &mut Client, topic: &str) -> Vec<String> {
+pub(super) fn texts(client: &mut Client, topic: &str) -> Vec<String> {
     read(client, topic, 0).into_iter().map(|(_, value)| value).collect()
 }
 

@@ -8,7 +8,7 @@ use super::Load;
 
 /// A planted bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bug {
+pub(super) enum Bug {
     /// An acks=all write is acknowledged as soon as the leader has the batch.
     AckBeforeReplication,
     /// A follower raises its high watermark from a response that tells it to truncate (KAFKA-14704).
@@ -243,7 +243,7 @@ impl Bug {
     }
 
     /// The bugs of all lists.
-    pub fn all() -> impl Iterator<Item = Bug> {
+    pub(super) fn all() -> impl Iterator<Item = Bug> {
         let with_seeds = Bug::PLAIN.into_iter().chain(Bug::OF_TRANSACTIONS).chain(Bug::OF_DAMAGE).map(|(bug, _)| bug);
         with_seeds.chain(Bug::OF_HEALTHY.map(|(bug, ..)| bug))
     }

@@ -9,11 +9,11 @@ use ottla_storage::log::cleaner::{Candidate, CleanError, CleanerConfig, Cleaning
 use ottla_storage::log_manager::Checkpoint;
 
 /// `delete.retention.ms`. It is longer than any clock jump, so it elapses only in [`World::clean_fully`].
-pub const DELETE_RETENTION_MS: i64 = 10 * 86_400_000;
+pub(super) const DELETE_RETENTION_MS: i64 = 10 * 86_400_000;
 
 impl World {
     /// Runs a few cleaner steps on each compacted log of a machine.
-    pub fn clean(&mut self, id: i32) -> Run {
+    pub(super) fn clean(&mut self, id: i32) -> Run {
         let (at, now) = (self.now, self.clock(id));
         if self.machine(id).shortage_until >= at {
             return Ok(());
@@ -31,7 +31,7 @@ impl World {
 
     /// Simulates a long time: aborted records are removed, then their markers get a delete horizon, and then they are
     /// removed too.
-    pub fn clean_fully(&mut self, id: i32) -> Run {
+    pub(super) fn clean_fully(&mut self, id: i32) -> Run {
         for key in self.compacted(id)? {
             for round in 0..4 {
                 let now = self.clock(id);

@@ -29,7 +29,7 @@ const CONTENT: u32 = 3;
 
 /// A producer. All its in-flight requests use one connection, in order.
 #[derive(Debug)]
-pub struct Producer {
+pub(super) struct Producer {
     topic: &'static str,
     key: Key,
     is_compacted: bool,
@@ -51,7 +51,7 @@ pub struct Producer {
 
 impl Producer {
     /// Whether the producer has had enough acknowledgements since the faults ended, and has nothing in flight.
-    pub fn is_finished_after_faults(&self) -> bool {
+    pub(super) fn is_finished_after_faults(&self) -> bool {
         self.acked_after_faults >= CONTENT && self.inflight.is_empty()
     }
 
@@ -75,7 +75,7 @@ impl Producer {
 
 /// Reads one partition up to the high watermark.
 #[derive(Debug)]
-pub struct Consumer {
+pub(super) struct Consumer {
     topic: &'static str,
     key: Key,
     position: i64,
@@ -118,7 +118,7 @@ impl World {
     // ---- producers ----
 
     /// A producer sends a new batch, or resends all batches on a new connection if the old one is unusable.
-    pub fn produce(&mut self, n: usize) -> Run {
+    pub(super) fn produce(&mut self, n: usize) -> Run {
         self.after(20, 150, Event::Produce(n));
         if self.producers[n].leader.is_none() {
             let topic = self.producers[n].topic;
@@ -174,7 +174,7 @@ impl World {
         self.producers[n].arrival = is_sent.then_some(arrival);
     }
 
-    pub fn produced(&mut self, n: usize, payload: u64, connection: u64, reply: Reply) -> Run {
+    pub(super) fn produced(&mut self, n: usize, payload: u64, connection: u64, reply: Reply) -> Run {
         let producer = &mut self.producers[n];
         if producer.connection != connection || producer.leader.is_none() {
             return Ok(());
@@ -212,7 +212,7 @@ impl World {
     // ---- consumers ----
 
     /// A random consumer reads from the leader, and checks the records against the model.
-    pub fn consume(&mut self) -> Run {
+    pub(super) fn consume(&mut self) -> Run {
         if self.consumers.is_empty() {
             return Ok(());
         }
@@ -261,7 +261,7 @@ impl World {
     // ---- administrators ----
 
     /// Sends an admin request to the controller through a random running broker.
-    pub fn administrate(&mut self, what: &'static str, request: Request) {
+    pub(super) fn administrate(&mut self, what: &'static str, request: Request) {
         let first = self.any();
         let ids = (first..=self.machines.len() as i32).chain(1..first);
         let is_serving = |machine: &Machine| machine.is_broker && machine.process.as_ref().is_some_and(|p| p.serves());
@@ -272,7 +272,7 @@ impl World {
         }
     }
 
-    pub fn administer(&mut self) -> Run {
+    pub(super) fn administer(&mut self) -> Run {
         if self.is_quorum_lost {
             return Ok(());
         }
@@ -328,7 +328,7 @@ impl World {
         self.administrate("partition reassigned", request);
     }
 
-    pub fn administered(&mut self, what: &'static str, result: Result<Response, ApiError>) -> Run {
+    pub(super) fn administered(&mut self, what: &'static str, result: Result<Response, ApiError>) -> Run {
         self.note(0, || format!("{what}: {result:?}"));
         if result.is_ok() {
             self.saw(what);
@@ -376,7 +376,7 @@ impl World {
 }
 
 /// Returns the partition of the current topic with this name, and its leader.
-pub fn leader_of(image: &Arc<MetadataImage>, topic: &str) -> Option<(Key, i32)> {
+pub(super) fn leader_of(image: &Arc<MetadataImage>, topic: &str) -> Option<(Key, i32)> {
     let topic = image.topic(topic)?;
     let leader = topic.partition(0)?.leader;
     (leader > 0).then_some(((topic.id, 0), leader))

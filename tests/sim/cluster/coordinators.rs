@@ -19,7 +19,7 @@ use ottla_metadata::Changes;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Where groups keep their offsets.
-pub const OFFSETS: Topic = Topic { name: "offsets", replicas: 3, min_isr: "2", may_be_unclean: false, producers: &[] };
+pub(super) const OFFSETS: Topic = Topic { name: "offsets", replicas: 3, min_isr: "2", may_be_unclean: false, producers: &[] };
 const GROUP: &str = "group";
 /// The number of commits that the group must complete after the faults end.
 const CONTENT: u32 = 2;
@@ -39,7 +39,7 @@ impl Kind for GroupCoordinator {
     }
 }
 
-pub fn commit_request(
+pub(super) fn commit_request(
     topic: &str,
     topic_id: Uuid,
     offset: i64,
@@ -57,14 +57,14 @@ pub fn commit_request(
     (Requester { api_version: 9, client_id: String::new(), client_host: String::new() }, request)
 }
 
-pub fn fetch_request(topic: &str, topic_id: Uuid) -> OffsetFetchRequest {
+pub(super) fn fetch_request(topic: &str, topic_id: Uuid) -> OffsetFetchRequest {
     let asked = OffsetFetchTopic { name: topic.into(), topic_id, partitions: vec![0] };
     OffsetFetchRequest { group_id: GROUP.into(), member_id: None, member_epoch: -1, topics: Some(vec![asked]) }
 }
 
 /// The offset commits of the simulated consumer group, as the client sees them.
 #[derive(Debug, Default)]
-pub struct Group {
+pub(super) struct Group {
     next: u64,
     /// In-flight commits, each with its topic and offset.
     asked: BTreeMap<RequestToken, (Uuid, i64)>,
@@ -85,13 +85,13 @@ struct Committed {
 
 impl Group {
     /// Returns a new token for a request to either coordinator.
-    pub fn next_token(&mut self) -> RequestToken {
+    pub(super) fn next_token(&mut self) -> RequestToken {
         self.next += 1;
         RequestToken(self.next)
     }
 
     /// Whether the group has completed enough commits since the faults ended.
-    pub fn is_finished_after_faults(&self) -> bool {
+    pub(super) fn is_finished_after_faults(&self) -> bool {
         self.acked_after_faults >= CONTENT
     }
 }
@@ -100,7 +100,7 @@ impl World {
     // ---- the group ----
 
     /// The group commits or fetches an offset.
-    pub fn use_group(&mut self) -> Run {
+    pub(super) fn use_group(&mut self) -> Run {
         self.after(40, 160, Event::UseGroup);
         let topic = TOPICS[self.rng.below(TOPICS.len() as u64) as usize].name;
         let is_commit = self.rng.one_in(2) && !(self.is_calm && self.group.is_finished_after_faults());
@@ -117,7 +117,7 @@ impl World {
     // ---- the coordinator ----
 
     /// Handles the group's request. Responses are checked here, because they must be correct even if they never arrive.
-    pub fn coordinate(&mut self, id: i32, topic: &'static str, offset: Option<i64>) -> Run {
+    pub(super) fn coordinate(&mut self, id: i32, topic: &'static str, offset: Option<i64>) -> Run {
         let bug = self.bug;
         let process = self.process(id)?;
         let Some(topic_id) = process.image.topic(topic).map(|topic| topic.id) else { return Ok(()) };
@@ -180,7 +180,7 @@ impl World {
     // ---- the offsets partition ----
 
     /// This broker becomes the leader of the offsets topic, and loads the committed offsets.
-    pub fn load_groups(&mut self, id: i32, key: Key) -> Run {
+    pub(super) fn load_groups(&mut self, id: i32, key: Key) -> Run {
         self.unload_coordinator(id, key)?;
         self.process(id)?.deleted.clear();
         self.load_shard(id, key, GroupCoordinator::new(GroupConfig::default()))?;
@@ -189,7 +189,7 @@ impl World {
 
     /// Applies new metadata. Offsets of deleted topics are removed. Those of topics that are merely missing are kept,
     /// like their records.
-    pub fn coordinator_learns(&mut self, id: i32, changes: &Changes) -> Run {
+    pub(super) fn coordinator_learns(&mut self, id: i32, changes: &Changes) -> Run {
         let process = self.process(id)?;
         if let Some(coordinator) = &mut process.transactions {
             coordinator.shard.state_mut().on_metadata(&process.image);

@@ -22,7 +22,7 @@ const FULL_MS: u64 = 8_000;
 const NOTICED_MS: u64 = 5_000;
 
 /// A guard that suspends a machine's resource shortage until it is dropped.
-pub struct Unhindered {
+pub(super) struct Unhindered {
     disk: SimStorage,
     bounds: Bounds,
 }
@@ -35,18 +35,18 @@ impl Drop for Unhindered {
 
 impl Machine {
     /// Suspends the machine's resource shortage, so that invariant checks can read its disk.
-    pub fn unhindered(&self) -> Unhindered {
+    pub(super) fn unhindered(&self) -> Unhindered {
         Unhindered { disk: self.disk.clone(), bounds: self.disk.replace_bounds(Bounds::default()) }
     }
 
-    pub fn has_shortage(&self, now: u64) -> bool {
+    pub(super) fn has_shortage(&self, now: u64) -> bool {
         self.shortage_until > now
     }
 }
 
 impl World {
     /// Starts a shortage of disk space or file descriptors on a machine.
-    pub fn start_shortage(&mut self) {
+    pub(super) fn start_shortage(&mut self) {
         self.after(100, 600, Event::Shortage);
         let (id, ms) = (self.any(), 200 + self.rng.below(2_000));
         let (is_full, left) = (self.rng.one_in(2), self.rng.below(40));
@@ -68,7 +68,7 @@ impl World {
     }
 
     /// Fills a leader's disk, with no other faults. Other replicas take over, and the broker returns when it has space.
-    pub fn fill_disk(&mut self) -> Run {
+    pub(super) fn fill_disk(&mut self) -> Run {
         let leaders = self.truth.partitions.values().map(|known| known.registration.leader);
         let Some(id) = leaders.max() else { return Ok(()) };
         let until = self.now + FULL_MS;
@@ -106,7 +106,7 @@ impl World {
     /// Runs a metadata write without resource limits. If it overfills the disk, the metadata thread then stalls until
     /// space is available, as in `quorum::disk_retry`. Waiting for file descriptors is not simulated, because the
     /// thread rarely opens files.
-    pub fn without_limits<T>(&mut self, id: i32, act: impl FnOnce(&mut World) -> T) -> T {
+    pub(super) fn without_limits<T>(&mut self, id: i32, act: impl FnOnce(&mut World) -> T) -> T {
         let unhindered = self.machine(id).unhindered();
         let result = act(self);
         drop(unhindered);
@@ -120,7 +120,7 @@ impl World {
     }
 
     /// Tells the broker whether metadata writes are waiting for disk space, as `housekeeping::metadata_room` does.
-    pub fn metadata_waits(&mut self, id: i32, waits: bool) {
+    pub(super) fn metadata_waits(&mut self, id: i32, waits: bool) {
         let machine = self.machine(id);
         let broker = machine.process.as_mut().filter(|_| machine.is_broker);
         if broker.is_some_and(|process| process.directories.set_metadata_waits(waits)) {
@@ -130,7 +130,7 @@ impl World {
     }
 
     /// Handles a failed disk operation. Returns an error unless the cause is transient.
-    pub fn rejected(&mut self, id: i32, directory: usize, error: StorageError) -> Run {
+    pub(super) fn rejected(&mut self, id: i32, directory: usize, error: StorageError) -> Run {
         if !error.passes() || self.machine(id).disk.is_stopped() {
             return Err(Stop::Disk(error));
         }
@@ -144,7 +144,7 @@ impl World {
     }
 
     /// Takes a log offline, and reopens it if possible.
-    pub fn give_up(&mut self, id: i32, key: Key) -> Run {
+    pub(super) fn give_up(&mut self, id: i32, key: Key) -> Run {
         let process = self.process(id)?;
         let Some(mut replica) = process.replicas.remove(&key) else { return Ok(()) };
         let topic = replica.name.0.clone().into();
@@ -157,7 +157,7 @@ impl World {
     }
 
     /// Returns the result of an operation on a replica's log, or `None` after a transient disk error.
-    pub fn unless_rejected<T>(&mut self, id: i32, key: Key, result: Run<T>) -> Run<Option<T>> {
+    pub(super) fn unless_rejected<T>(&mut self, id: i32, key: Key, result: Run<T>) -> Run<Option<T>> {
         let directory = self.machine(id).replica(key).map_or(0, |replica| replica.directory);
         match result {
             Err(Stop::Disk(error)) => self.rejected(id, directory, error).map(|()| None),
@@ -165,11 +165,11 @@ impl World {
         }
     }
 
-    pub fn all_rejected(&mut self, id: i32, errors: ByDirectory<StorageError>) -> Run {
+    pub(super) fn all_rejected(&mut self, id: i32, errors: ByDirectory<StorageError>) -> Run {
         errors.into_iter().try_for_each(|(directory, error)| self.rejected(id, directory, error))
     }
 
-    pub fn report_full_directories(&mut self, id: i32) -> Run {
+    pub(super) fn report_full_directories(&mut self, id: i32) -> Run {
         if self.bug == Some(Bug::FullUntold) {
             return Ok(());
         }
@@ -189,7 +189,7 @@ impl World {
     }
 
     /// Checks whether failed operations can be retried.
-    pub fn probe(&mut self, id: i32) -> Run {
+    pub(super) fn probe(&mut self, id: i32) -> Run {
         let (disk, bug) = (self.machine(id).disk.clone(), self.bug);
         let process = self.process(id)?;
         process.is_probing = false;

@@ -6,7 +6,7 @@ use ottla_base::ids::Uuid;
 use ottla_disk::SimStorage;
 
 impl World {
-    pub fn fault(&mut self) -> Run {
+    pub(super) fn fault(&mut self) -> Run {
         // Faults are rarer with transactions, which need several partitions to be available at once.
         self.after(100, if self.load == Load::Plain { 500 } else { 1_400 }, Event::Fault);
         if self.has_dedicated_controllers && self.rng.one_in(8) {
@@ -73,7 +73,7 @@ impl World {
     }
 
     /// After a rare event on a machine, schedules a crash with a probability of one in `n`.
-    pub fn maybe_crash_soon(&mut self, id: i32, n: u64) {
+    pub(super) fn maybe_crash_soon(&mut self, id: i32, n: u64) {
         if !self.is_calm && self.rng.one_in(n) {
             let ops = self.rng.below(25);
             let disk = &self.machine(id).disk;
@@ -104,7 +104,7 @@ impl World {
     }
 
     /// Ends the process, and replaces the machine's disk with an empty one.
-    pub fn empty_disk(&mut self, id: i32) {
+    pub(super) fn empty_disk(&mut self, id: i32) {
         let is_voter = self.machine(id).is_voter();
         self.note(id, || "loses its disk".into());
         self.health.has_disk_fault = true;
@@ -128,7 +128,7 @@ impl World {
     }
 
     /// Ends all faults.
-    pub fn end_faults(&mut self) {
+    pub(super) fn end_faults(&mut self) {
         self.is_calm = true;
         self.cuts.clear();
         self.txn.stragglers.clear();

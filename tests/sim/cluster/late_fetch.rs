@@ -20,7 +20,7 @@ const FULL_MS: u64 = 2 * LAG_MS;
 
 impl World {
     /// Runs the scenario on a recovered cluster, and waits until it has recovered again.
-    pub fn delay_last_fetch(&mut self) -> Run {
+    pub(super) fn delay_last_fetch(&mut self) -> Run {
         let found = self.truth.partitions.iter().find(|(_, known)| known.topic == "two-of-three");
         let Some(key) = found.map(|(key, _)| *key) else { return Ok(()) };
         self.recovered_since = u64::MAX / 2;

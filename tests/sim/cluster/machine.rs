@@ -35,16 +35,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The log directory that has the metadata.
-pub const LOG_DIR: &str = "/data";
+pub(super) const LOG_DIR: &str = "/data";
 /// All log directories of a machine.
-pub const LOG_DIRS: [&str; 1] = [LOG_DIR];
+pub(super) const LOG_DIRS: [&str; 1] = [LOG_DIR];
 /// The wall clock's time when everything begins.
-pub const WALL_MS: i64 = 1_700_000_000_000;
+pub(super) const WALL_MS: i64 = 1_700_000_000_000;
 const LIMITS: Limits = Limits { registration_ms: 60_000, heartbeat_ms: 300, session_ms: SESSION_MS };
 
 /// A simulated machine. Its state outlives the processes that run on it.
 #[derive(Debug)]
-pub struct Machine {
+pub(super) struct Machine {
     pub id: i32,
     pub disk: SimStorage,
     /// `directory.id`.
@@ -89,7 +89,7 @@ pub struct Machine {
 
 /// What the checks remember of a process.
 #[derive(Clone, Copy, Debug)]
-pub struct Life {
+pub(super) struct Life {
     pub number: u32,
     /// The broker epoch of the previous incarnation, if that shut down cleanly.
     pub previous_epoch: i64,
@@ -97,7 +97,7 @@ pub struct Life {
 
 /// A process: a controller, unless it is a broker only, and a broker.
 #[derive(Debug)]
-pub struct Process {
+pub(super) struct Process {
     pub core: Option<ControllerCore>,
     pub is_driven: bool,
     /// The monotonic time for which the controller's timer is set.
@@ -157,11 +157,11 @@ pub struct Process {
 
 impl Process {
     /// Whether its listeners are open.
-    pub fn serves(&self) -> bool {
+    pub(super) fn serves(&self) -> bool {
         self.is_open
     }
 
-    pub fn is_full(&self, directory: usize) -> bool {
+    pub(super) fn is_full(&self, directory: usize) -> bool {
         self.directories.at(directory).is_some_and(LogDir::is_full)
     }
 
@@ -174,13 +174,13 @@ impl Process {
     }
 
     /// Whether it is in controlled shutdown, and serves only until other brokers have taken over.
-    pub fn is_leaving(&self) -> bool {
+    pub(super) fn is_leaving(&self) -> bool {
         self.life.phase() >= Phase::PendingControlledShutdown
     }
 }
 
 impl Machine {
-    pub fn new(id: i32, is_broker: bool) -> Machine {
+    pub(super) fn new(id: i32, is_broker: bool) -> Machine {
         Machine {
             id,
             disk: SimStorage::new(),
@@ -206,30 +206,30 @@ impl Machine {
         }
     }
 
-    pub fn clock(&self, now: u64) -> Now {
+    pub(super) fn clock(&self, now: u64) -> Now {
         Now { mono_ms: now - self.born, wall_ms: WALL_MS + now as i64 + self.skew_ms, ahead_ms: 0 }
     }
 
     /// Whether the machine is a quorum voter, as the first three are.
-    pub fn is_voter(&self) -> bool {
+    pub(super) fn is_voter(&self) -> bool {
         self.id <= 3
     }
 
     /// Returns the machine's replica of a partition, if the process is running and has one.
-    pub fn replica(&self, key: Key) -> Option<&Replica> {
+    pub(super) fn replica(&self, key: Key) -> Option<&Replica> {
         self.process.as_ref()?.replicas.get(&key)
     }
 }
 
 impl World {
     /// The process of a machine that has one.
-    pub fn process(&mut self, id: i32) -> Run<&mut Process> {
+    pub(super) fn process(&mut self, id: i32) -> Run<&mut Process> {
         self.machine(id).process.as_mut().ok_or(Stop::Violation(format!("machine {id} has no process")))
     }
 
     // ---- start ----
 
-    pub fn start(&mut self, id: i32) -> Run {
+    pub(super) fn start(&mut self, id: i32) -> Run {
         if self.machine(id).process.is_some() || self.damage.keeps_down(id) {
             return Ok(());
         }
@@ -332,7 +332,7 @@ impl World {
 
     // ---- the broker and the controller ----
 
-    pub fn registration(&mut self, id: i32) -> Run<Request> {
+    pub(super) fn registration(&mut self, id: i32) -> Run<Request> {
         let host = format!("host-{id}");
         let features = supported_features();
         let directory = self.machine(id).directory_id;
@@ -351,7 +351,7 @@ impl World {
     }
 
     /// Passes an event to the broker lifecycle.
-    pub fn with_life(&mut self, id: i32, act: impl FnOnce(&mut BrokerLifecycle, Now)) -> Run {
+    pub(super) fn with_life(&mut self, id: i32, act: impl FnOnce(&mut BrokerLifecycle, Now)) -> Run {
         let now = self.clock(id);
         let process = self.process(id)?;
         if process.life.phase() == Phase::ShuttingDown {
@@ -385,7 +385,7 @@ impl World {
     }
 
     /// Carries out the pending actions of the broker lifecycle (`boot::lifecycle`).
-    pub fn live(&mut self, id: i32) -> Run {
+    pub(super) fn live(&mut self, id: i32) -> Run {
         let now = self.clock(id);
         let Some(process) = &mut self.machine(id).process else { return Ok(()) };
         let (number, question, within_ms) = match process.life.next(now) {
@@ -416,7 +416,7 @@ impl World {
         Ok(())
     }
 
-    pub fn on_lifecycle_response(
+    pub(super) fn on_lifecycle_response(
         &mut self,
         id: i32,
         number: u64,
@@ -453,7 +453,7 @@ impl World {
     // ---- log maintenance ----
 
     /// Runs periodic work: syncs, removals, checkpoints, retention.
-    pub fn housekeep(&mut self, id: i32) -> Run {
+    pub(super) fn housekeep(&mut self, id: i32) -> Run {
         self.due(id, 150, 300, Task::Housekeep);
         let now = self.clock(id);
         for (key, request) in std::mem::take(&mut self.process(id)?.flushes) {
@@ -492,7 +492,7 @@ impl World {
         self.clean(id)
     }
 
-    pub fn apply_retention(&mut self, id: i32, key: Key) -> Run {
+    pub(super) fn apply_retention(&mut self, id: i32, key: Key) -> Run {
         let expires_as_follower = self.bug == Some(Bug::FollowerExpires);
         let believed_start = self.expired_by_index(id, key);
         let deleted = self.with(id, key, |partition, now| {
@@ -509,7 +509,7 @@ impl World {
     }
 
     /// Writes the current state to the checkpoints.
-    pub fn checkpoint(&mut self, id: i32, which: &[Checkpoint]) -> Run {
+    pub(super) fn checkpoint(&mut self, id: i32, which: &[Checkpoint]) -> Run {
         let disk = self.machine(id).disk.clone();
         let process = self.process(id)?;
         let (replicas, rest) = (&process.replicas, process.rest());
@@ -521,7 +521,7 @@ impl World {
     // ---- shutdown ----
 
     /// Handles a process crash, possibly with a power failure.
-    pub fn die(&mut self, id: i32) {
+    pub(super) fn die(&mut self, id: i32) {
         let is_power_cut = self.rng.one_in(2) && self.may_lose_writes(id);
         self.health.has_disk_fault |= is_power_cut;
         let mut rng = self.rng.fork();
@@ -543,7 +543,7 @@ impl World {
     }
 
     /// The process cannot continue, and exits uncleanly.
-    pub fn exit(&mut self, id: i32) {
+    pub(super) fn exit(&mut self, id: i32) {
         let machine = self.machine(id);
         machine.process = None;
         machine.disk.kill();
@@ -551,7 +551,7 @@ impl World {
     }
 
     /// Begins a controlled shutdown: the broker first asks the controller to move its leaderships.
-    pub fn stop_cleanly(&mut self, id: i32) -> Run {
+    pub(super) fn stop_cleanly(&mut self, id: i32) -> Run {
         if !self.machine(id).is_broker && self.machine(id).process.is_some() {
             // A controller-only node has no partitions to hand over.
             self.due(id, 0, 5, Task::Close);
@@ -566,7 +566,7 @@ impl World {
 
     /// Completes a clean shutdown in order: the controller, its last published metadata, the logs, and finally the
     /// marker.
-    pub fn close(&mut self, id: i32) -> Run {
+    pub(super) fn close(&mut self, id: i32) -> Run {
         let now = self.clock(id);
         if self.process(id)?.core.is_some() {
             self.drive(id)?;

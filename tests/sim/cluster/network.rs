@@ -21,11 +21,11 @@ use ottla_storage::log::DeletedPrefix;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A partition by its topic's id.
-pub type Key = (Uuid, i32);
+pub(super) type Key = (Uuid, i32);
 
 /// A message on the simulated network.
 #[derive(Debug)]
-pub enum Message {
+pub(super) enum Message {
     /// A Raft message between voters.
     Raft(Bytes),
     /// A request and its correlation id.
@@ -36,7 +36,7 @@ pub enum Message {
 
 /// A message in flight to one incarnation of a machine.
 #[derive(Debug)]
-pub struct Envelope {
+pub(super) struct Envelope {
     pub from: i32,
     pub to: i32,
     life: u32,
@@ -45,19 +45,19 @@ pub struct Envelope {
 
 impl Envelope {
     /// Whether the metadata thread handles it.
-    pub fn is_for_controller(&self) -> bool {
+    pub(super) fn is_for_controller(&self) -> bool {
         let (message, is_news) =
             (&self.message, matches!(self.message, Message::Reply(_, Reply::Metadata(_) | Reply::Snapshot(..))));
         is_news || matches!(message, Message::Raft(_) | Message::Call(_, Call::Decide(_)))
     }
 
     /// Whether it is a follower's fetch.
-    pub fn is_fetch(&self) -> bool {
+    pub(super) fn is_fetch(&self) -> bool {
         matches!(self.message, Message::Call(_, Call::Fetch(_)))
     }
 
     /// Whether handling the message reads or writes partition logs.
-    pub fn is_for_logs(&self) -> bool {
+    pub(super) fn is_for_logs(&self) -> bool {
         matches!(
             self.message,
             Message::Call(_, Call::Fetch(_) | Call::Produce(..)) | Message::Reply(_, Reply::Fetched(_))
@@ -67,7 +67,7 @@ impl Envelope {
 
 /// A request.
 #[derive(Clone, Debug)]
-pub enum Call {
+pub(super) enum Call {
     /// A request for the active controller.
     Decide(Request),
     /// A broker without a controller fetches the metadata log.
@@ -88,7 +88,7 @@ pub enum Call {
 
 /// A follower's Fetch.
 #[derive(Clone, Debug)]
-pub struct FollowerRequest {
+pub(super) struct FollowerRequest {
     pub broker: i32,
     pub broker_epoch: i64,
     pub positions: BTreeMap<Key, FetchPosition>,
@@ -98,7 +98,7 @@ pub struct FollowerRequest {
 
 /// A leader's fetch response for one partition.
 #[derive(Clone, Debug)]
-pub struct FetchedPartition {
+pub(super) struct FetchedPartition {
     pub fetched: Fetched,
     pub deleted_prefix: Option<DeletedPrefix>,
     /// The partition history that the leader's log belongs to (see `truth`). The real protocol has no such field.
@@ -107,7 +107,7 @@ pub struct FetchedPartition {
 
 /// A response, or the reason why there is none.
 #[derive(Clone, Debug)]
-pub enum Reply {
+pub(super) enum Reply {
     /// The request timed out.
     TimedOut,
     /// The connection was refused.
@@ -132,7 +132,7 @@ pub enum Reply {
 
 /// A caller that waits for a response.
 #[derive(Debug)]
-pub struct Waiting {
+pub(super) struct Waiting {
     pub from: i32,
     pub life: u32,
     pub purpose: Purpose,
@@ -140,7 +140,7 @@ pub struct Waiting {
 
 /// Why a request was sent, which decides how its response is handled.
 #[derive(Debug)]
-pub enum Purpose {
+pub(super) enum Purpose {
     /// A broker asks the controller.
     Ask(Box<Ask>),
     /// A broker without a controller follows the metadata.
@@ -157,7 +157,7 @@ pub enum Purpose {
 
 /// A request to the active controller (`ControllerHandle`), retried until it gets a response or times out.
 #[derive(Debug)]
-pub struct Ask {
+pub(super) struct Ask {
     pub wish: Wish,
     pub request: Request,
     pub until: u64,
@@ -165,7 +165,7 @@ pub struct Ask {
 
 /// A broker's request to the controller.
 #[derive(Debug)]
-pub enum Wish {
+pub(super) enum Wish {
     /// A request of the broker lifecycle, with its number.
     Live(u64),
     /// Proposes ISR changes.
@@ -182,12 +182,12 @@ impl World {
     /// Decides whether to inject a fault into a message, with a chance of one in `n`. The chance is lower outside the
     /// plain workload: a transaction needs a hundred messages and would never finish, so its own requests get more
     /// faults instead.
-    pub fn goes_wrong(&mut self, n: u64) -> bool {
+    pub(super) fn goes_wrong(&mut self, n: u64) -> bool {
         !self.is_calm && self.rng.one_in(if self.load == Load::Plain { n } else { 25 * n })
     }
 
     /// Returns a random network delay in milliseconds.
-    pub fn delay(&mut self) -> u64 {
+    pub(super) fn delay(&mut self) -> u64 {
         if self.goes_wrong(40) {
             self.saw("message late");
             return 1 + self.rng.below(600);
@@ -196,7 +196,7 @@ impl World {
     }
 
     /// Sends a message; false when it is lost.
-    pub fn send(&mut self, from: i32, to: i32, message: Message, delay: u64) -> bool {
+    pub(super) fn send(&mut self, from: i32, to: i32, message: Message, delay: u64) -> bool {
         if from != CLIENTS && self.machine(from).disk.is_stopped() {
             // The machine crashed before it could send the message.
             return false;
@@ -211,7 +211,7 @@ impl World {
     }
 
     /// A process has exited. Its messages may be delayed until after the next process has started.
-    pub fn outlive(&mut self, id: i32) {
+    pub(super) fn outlive(&mut self, id: i32) {
         if self.is_calm || !self.rng.one_in(3) {
             return;
         }
@@ -223,7 +223,7 @@ impl World {
     }
 
     /// Answers a call.
-    pub fn reply(&mut self, from: i32, to: i32, token: u64, reply: Reply) {
+    pub(super) fn reply(&mut self, from: i32, to: i32, token: u64, reply: Reply) {
         let message = Message::Reply(token, reply);
         if from == to {
             // Messages from a process to itself are never lost.
@@ -234,7 +234,7 @@ impl World {
         self.send(from, to, message, delay);
     }
 
-    pub fn arrive(&mut self, envelope: Envelope) -> Run {
+    pub(super) fn arrive(&mut self, envelope: Envelope) -> Run {
         let Envelope { from, to, life, message } = envelope;
         if to != CLIENTS && !self.is_alive(to, life) {
             if let Message::Call(token, _) = message {

@@ -36,7 +36,7 @@ use std::path::Path;
 use std::sync::{Arc, LazyLock};
 
 /// `cluster.id`.
-pub const CLUSTER: &str = "cluster";
+pub(super) const CLUSTER: &str = "cluster";
 /// The backoff before looking for the controller again.
 const RETRY_MS: u64 = 20;
 /// How long a connection takes to show that it is broken.
@@ -50,7 +50,7 @@ const SHOW_MS: u64 = 30;
 /// How long a sync of a slow disk takes, at most.
 const SYNC_MS_MAX: u64 = 1_500;
 /// Longer than any run.
-pub const FOR_EVER_MS: u64 = 1 << 40;
+pub(super) const FOR_EVER_MS: u64 = 1 << 40;
 
 static SCHEMA: LazyLock<ConfigSchema> = LazyLock::new(|| {
     let settings = Settings::from_pairs([
@@ -92,7 +92,7 @@ impl World {
     }
 
     /// Makes the log directory of a new disk.
-    pub fn format(&mut self, id: i32) {
+    pub(super) fn format(&mut self, id: i32) {
         let voters = self.is_dynamic.then(|| self.voters());
         let machine = &self.machines[id as usize - 1];
         let (disk, dir) = (&machine.disk, Path::new(LOG_DIR));
@@ -105,7 +105,7 @@ impl World {
         disk.sync_dir(Path::new("/")).expect("an empty disk");
     }
 
-    pub fn open_controller(&mut self, id: i32, now: Now, rng: &mut Rng) -> Run<ControllerCore> {
+    pub(super) fn open_controller(&mut self, id: i32, now: Now, rng: &mut Rng) -> Run<ControllerCore> {
         let machine = &self.machines[id as usize - 1];
         let params = CoreParams {
             storage: Arc::new(machine.disk.clone()),
@@ -164,7 +164,7 @@ impl World {
     }
 
     /// Fires the timer that was set for `wakeup_ms`, unless it has been reset since.
-    pub fn tick(&mut self, id: i32, wakeup_ms: u64) -> Run {
+    pub(super) fn tick(&mut self, id: i32, wakeup_ms: u64) -> Run {
         if self.process(id)?.wakeup_ms.take_if(|at| *at == wakeup_ms).is_none() {
             return Ok(());
         }
@@ -193,14 +193,14 @@ impl World {
         }
     }
 
-    pub fn hear(&mut self, id: i32, bytes: &Bytes) -> Run {
+    pub(super) fn hear(&mut self, id: i32, bytes: &Bytes) -> Run {
         let message = PeerMessage::decode(bytes).map_err(|error| Stop::Violation(error.to_string()))?;
         self.with_core(id, |core, now| core.step(message, now))?;
         self.drive_soon(id);
         Ok(())
     }
 
-    pub fn drive(&mut self, id: i32) -> Run {
+    pub(super) fn drive(&mut self, id: i32) -> Run {
         self.process(id)?.is_driven = false;
         let outputs = self.with_core(id, crate::metadata::drive)?;
         for batch in &outputs.committed {
@@ -232,7 +232,7 @@ impl World {
     }
 
     /// Syncs the controller's writes, and resumes the work that waited for them.
-    pub fn sync(&mut self, id: i32, sync: &NodeSync) -> Run {
+    pub(super) fn sync(&mut self, id: i32, sync: &NodeSync) -> Run {
         self.without_limits(id, |_| sync.run())?;
         self.with_core(id, |core, now| core.synced(sync, now))?;
         self.drive(id)
@@ -283,7 +283,7 @@ impl World {
     // ---- asking the active controller ----
 
     /// Handles a request to the controller on machine `id`.
-    pub fn decide(&mut self, id: i32, from: i32, token: u64, request: &Request) -> Run {
+    pub(super) fn decide(&mut self, id: i32, from: i32, token: u64, request: &Request) -> Run {
         if self.process(id)?.core.is_none() {
             self.reply(id, from, token, Reply::Refused);
             return Ok(());
@@ -319,7 +319,7 @@ impl World {
     }
 
     /// Sends a request to the controller that this broker believes is active.
-    pub fn try_asking(&mut self, id: i32, ask: Ask) -> Run {
+    pub(super) fn try_asking(&mut self, id: i32, ask: Ask) -> Run {
         if matches!(ask.wish, Wish::Live(number) if number != self.process(id)?.asked) {
             // Another request has superseded this one.
             return Ok(());
@@ -350,7 +350,7 @@ impl World {
         }
     }
 
-    pub fn on_controller_response(&mut self, id: i32, ask: Ask, reply: Reply) -> Run {
+    pub(super) fn on_controller_response(&mut self, id: i32, ask: Ask, reply: Reply) -> Run {
         match reply {
             Reply::Decided(Err(error), _) if error.error == KafkaError::NotController => {
                 self.saw("wrong controller asked");
@@ -379,7 +379,7 @@ impl World {
 
     // ---- brokers without a controller (`quorum::observer`, `handlers::fetch::metadata`) ----
 
-    pub fn open_observer(&mut self, id: i32, now: Now) -> Run<Following> {
+    pub(super) fn open_observer(&mut self, id: i32, now: Now) -> Run<Following> {
         let disk = Arc::new(self.machine(id).disk.clone());
         let observer = Observer::open(disk.clone(), Path::new(LOG_DIR), MetadataLogConfig::default(), now)?;
         let config = UpkeepConfig {
@@ -394,7 +394,7 @@ impl World {
     }
 
     /// Carries out the pending actions of the quorum observer.
-    pub fn observe(&mut self, id: i32) -> Run {
+    pub(super) fn observe(&mut self, id: i32) -> Run {
         let now = self.clock(id);
         let Some(following) = &self.process(id)?.following else { return Ok(()) };
         let (address, call, within_ms) = match following.next(now) {
@@ -437,7 +437,7 @@ impl World {
     }
 
     /// Responds with the records after the reader's offset, and waits for a while if there are none.
-    pub fn show_metadata(&mut self, id: i32, from: i32, token: u64, question: ObserverFetch, may_wait: bool) -> Run {
+    pub(super) fn show_metadata(&mut self, id: i32, from: i32, token: u64, question: ObserverFetch, may_wait: bool) -> Run {
         let mono_ms = self.clock(id).mono_ms;
         let bytes_max = [1, 2_000, 1 << 20][self.rng.below(3) as usize];
         let Some(shown) = &self.process(id)?.shown else {
@@ -455,7 +455,7 @@ impl World {
         Ok(())
     }
 
-    pub fn show_snapshot(&mut self, id: i32, from: i32, token: u64, snapshot: SnapshotId) -> Run {
+    pub(super) fn show_snapshot(&mut self, id: i32, from: i32, token: u64, snapshot: SnapshotId) -> Run {
         let path = metadata_partition_dir(Path::new(LOG_DIR)).join(snapshot.file_name());
         let response = match self.machine(id).disk.read(&path) {
             Ok(bytes) => Reply::Snapshot(snapshot, bytes.into()),
@@ -465,7 +465,7 @@ impl World {
         Ok(())
     }
 
-    pub fn observed(&mut self, id: i32, reply: Reply) -> Run {
+    pub(super) fn observed(&mut self, id: i32, reply: Reply) -> Run {
         let now = self.clock(id);
         let followed = self.without_limits(id, |world| -> Run<Result<(), ObserverError>> {
             let Some(following) = &mut world.process(id)?.following else { return Ok(Ok(())) };
@@ -490,7 +490,7 @@ impl World {
     }
 
     /// Applies the metadata that a broker-only node has fetched.
-    pub fn learn(&mut self, id: i32) -> Run {
+    pub(super) fn learn(&mut self, id: i32) -> Run {
         let Some(following) = &mut self.process(id)?.following else { return Ok(()) };
         let Some((image, mut changes)) = following.publish() else { return Ok(()) };
         if changes.is_compared && self.bug == Some(Bug::FollowsEmptyQuorum) {

@@ -28,7 +28,7 @@ use std::sync::Arc;
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
 /// Returns a topic's effective `min.insync.replicas`.
-pub fn min_isr(image: &MetadataImage, topic: &str) -> usize {
+pub(super) fn min_isr(image: &MetadataImage, topic: &str) -> usize {
     let of = |configs: Option<&ottla_metadata::Configs>| configs?.get(MIN_INSYNC_REPLICAS)?.parse().ok();
     of(image.topic_configs(topic)).or_else(|| of(image.cluster_configs())).unwrap_or(1)
 }
@@ -55,7 +55,7 @@ impl World {
     }
 
     /// Queues committed metadata for the broker to apply, merged with any that is still pending.
-    pub fn notice(&mut self, id: i32, image: Arc<MetadataImage>, changes: Changes) -> Run {
+    pub(super) fn notice(&mut self, id: i32, image: Arc<MetadataImage>, changes: Changes) -> Run {
         let is_slow = !self.is_calm && self.rng.one_in(40);
         if !self.machine(id).is_broker {
             return Ok(());
@@ -74,7 +74,7 @@ impl World {
         Ok(())
     }
 
-    pub fn publish(&mut self, id: i32) -> Run {
+    pub(super) fn publish(&mut self, id: i32) -> Run {
         let bug = self.bug;
         let process = self.process(id)?;
         process.is_publishing = false;
@@ -129,7 +129,7 @@ impl World {
         self.take_roles(id, &local, image)
     }
 
-    pub fn take_roles(&mut self, id: i32, local: &LocalReplicaChanges, image: &MetadataImage) -> Run {
+    pub(super) fn take_roles(&mut self, id: i32, local: &LocalReplicaChanges, image: &MetadataImage) -> Run {
         for change in &local.leaders {
             if !self.ensure_replica(id, change, image)? {
                 continue;
@@ -401,7 +401,7 @@ impl World {
         }
     }
 
-    pub fn on_directories_reported(
+    pub(super) fn on_directories_reported(
         &mut self,
         id: i32,
         mut unreported: BTreeMap<Key, Uuid>,

@@ -36,7 +36,7 @@ const PROPOSE_AGAIN_MS: u64 = 50;
 
 /// Identifies the request that waits for an append.
 #[derive(Clone, Copy, Debug)]
-pub struct Token {
+pub(super) struct Token {
     /// The caller, and the call to respond to.
     pub to: i32,
     pub call: u64,
@@ -46,16 +46,16 @@ pub struct Token {
 
 impl Token {
     /// The token of a coordinator's append, which waits only for the leader's own write.
-    pub const COORDINATOR: Token = Token { to: CLIENTS, call: u64::MAX, payload: 0, promise: Promise::Leader };
+    pub(super) const COORDINATOR: Token = Token { to: CLIENTS, call: u64::MAX, payload: 0, promise: Promise::Leader };
 
-    pub fn is_coordinators(&self) -> bool {
+    pub(super) fn is_coordinators(&self) -> bool {
         self.call == Token::COORDINATOR.call
     }
 }
 
 /// One replica, and what the checks remember of it.
 #[derive(Debug)]
-pub struct Replica {
+pub(super) struct Replica {
     /// Topic and partition.
     pub name: (String, i32),
     /// The index of the replica's log directory.
@@ -75,7 +75,7 @@ pub struct Replica {
 }
 
 impl Replica {
-    pub fn new(name: (String, i32), directory: usize, partition: Partition<Token, Wait>) -> Replica {
+    pub(super) fn new(name: (String, i32), directory: usize, partition: Partition<Token, Wait>) -> Replica {
         Replica {
             name,
             directory,
@@ -92,7 +92,7 @@ impl Replica {
 
 /// Fetches from one leader.
 #[derive(Debug)]
-pub struct Fetcher {
+pub(super) struct Fetcher {
     /// The fetch that is under way.
     call: Option<u64>,
     /// The position of each partition in the latest fetch.
@@ -112,7 +112,7 @@ impl Default for Fetcher {
 
 /// A fetch that waits for something new.
 #[derive(Debug)]
-pub struct Parked {
+pub(super) struct Parked {
     from: i32,
     request: FollowerRequest,
     until: u64,
@@ -125,7 +125,7 @@ impl World {
     // ---- partitions ----
 
     /// Runs an operation on a partition, carries out its effects, and checks the invariants.
-    pub fn with<R>(
+    pub(super) fn with<R>(
         &mut self,
         id: i32,
         key: Key,
@@ -208,7 +208,7 @@ impl World {
 
     // ---- producers ----
 
-    pub fn take_batch(&mut self, id: i32, token: u64, key: Key, batch: &Bytes, acks: Acks) -> Run {
+    pub(super) fn take_batch(&mut self, id: i32, token: u64, key: Key, batch: &Bytes, acks: Acks) -> Run {
         let is_early = self.bug == Some(Bug::AckBeforeReplication);
         if !self.process(id)?.serves() {
             // The broker does not accept connections yet.
@@ -229,7 +229,7 @@ impl World {
         self.append(id, key, work)
     }
 
-    pub fn append(&mut self, id: i32, key: Key, work: PartitionAppend<Token>) -> Run {
+    pub(super) fn append(&mut self, id: i32, key: Key, work: PartitionAppend<Token>) -> Run {
         let process = self.process(id)?;
         let rejection = match process.replicas.get(&key).map(|replica| replica.directory) {
             None => Some(KafkaError::NotLeaderOrFollower),
@@ -242,7 +242,7 @@ impl World {
         self.with(id, key, |partition, now| Ok((partition.append(vec![work], now), ())))
     }
 
-    pub fn respond_to_producers(&mut self, id: i32, key: Key, done: Done) -> Run {
+    pub(super) fn respond_to_producers(&mut self, id: i32, key: Key, done: Done) -> Run {
         for (token, result) in done {
             let response = match result {
                 Ok(info) => {
@@ -264,7 +264,7 @@ impl World {
 
     // ---- leaders ----
 
-    pub fn serve_follower(&mut self, id: i32, from: i32, token: u64, request: FollowerRequest) -> Run {
+    pub(super) fn serve_follower(&mut self, id: i32, from: i32, token: u64, request: FollowerRequest) -> Run {
         let until = self.now + FETCH_WAIT_MS;
         if self.process(id)?.serves() {
             self.apply_reported_deletions(id, &request)?;
@@ -294,7 +294,7 @@ impl World {
     }
 
     /// Reads for a follower, and responds unless there is nothing yet.
-    pub fn look_at_parked(&mut self, id: i32, token: u64) -> Run {
+    pub(super) fn look_at_parked(&mut self, id: i32, token: u64) -> Run {
         let now = self.now;
         let Some(mut parked) = self.process(id)?.parked.remove(&token) else { return Ok(()) };
         let (mut responses, mut seen) = (Vec::new(), Vec::new());
@@ -407,7 +407,7 @@ impl World {
     }
 
     /// A leader records a follower's position.
-    pub fn follower_has_fetched(&mut self, id: i32, key: Key, mut fetch: FollowerFetch) -> Run {
+    pub(super) fn follower_has_fetched(&mut self, id: i32, key: Key, mut fetch: FollowerFetch) -> Run {
         if !self.process(id)?.replicas.contains_key(&key) {
             return Ok(());
         }
@@ -444,7 +444,7 @@ impl World {
         Ok(())
     }
 
-    pub fn return_range(&mut self, id: i32, from: i32, token: u64, key: Key, epoch: i32) -> Run {
+    pub(super) fn return_range(&mut self, id: i32, from: i32, token: u64, key: Key, epoch: i32) -> Run {
         let process = self.process(id)?;
         if !process.serves() {
             return Ok(());
@@ -462,7 +462,7 @@ impl World {
 
     // ---- in-sync replicas ----
 
-    pub fn look_out(&mut self, id: i32) -> Run {
+    pub(super) fn look_out(&mut self, id: i32) -> Run {
         self.due(id, LAG_MS / 2, 10, Task::LookOut);
         let leads = self.process(id)?.replicas.iter().filter(|(_, replica)| replica.partition.is_leader());
         for key in leads.map(|(key, _)| *key).collect::<Vec<Key>>() {
@@ -475,7 +475,7 @@ impl World {
     }
 
     /// Sends the leaders' ISR proposals, one request at a time.
-    pub fn propose(&mut self, id: i32) -> Run {
+    pub(super) fn propose(&mut self, id: i32) -> Run {
         let until = self.now + 1_000;
         let process = self.process(id)?;
         let proposals = std::mem::take(&mut process.proposals);
@@ -499,7 +499,7 @@ impl World {
         self.try_asking(id, Ask { wish: Wish::Isr(proposals), request, until })
     }
 
-    pub fn on_isr_response(
+    pub(super) fn on_isr_response(
         &mut self,
         id: i32,
         proposals: BTreeMap<Key, IsrProposal>,
@@ -546,7 +546,7 @@ impl World {
 }
 
 /// Plans a leader's read for a follower. Bytes that the follower has been sent before are checked again first.
-pub fn plan_for_follower(
+pub(super) fn plan_for_follower(
     log: &LogSnapshot,
     follower: i32,
     offset: i64,
@@ -563,7 +563,7 @@ pub fn plan_for_follower(
 }
 
 /// The error that is returned for a failed append.
-pub fn code_of(failure: AppendFailure) -> Run<KafkaError> {
+pub(super) fn code_of(failure: AppendFailure) -> Run<KafkaError> {
     match failure {
         AppendFailure::NotLeader => Ok(KafkaError::NotLeaderOrFollower),
         AppendFailure::NotEnoughReplicas { .. } => Ok(KafkaError::NotEnoughReplicas),

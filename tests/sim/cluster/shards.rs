@@ -24,7 +24,7 @@ const WRITE_TIMEOUT_MS: u64 = 600;
 const LOAD_WAIT_MS: u64 = 300;
 
 /// What differs between coordinators.
-pub trait Kind: StateMachine {
+pub(super) trait Kind: StateMachine {
     fn of(process: &mut Process) -> &mut Option<Coordinator<Self>>;
 
     /// The coordinator on machine `id`, whose partition is `key`, has a response.
@@ -36,7 +36,7 @@ pub trait Kind: StateMachine {
 
 /// A loaded coordinator and its partition.
 #[derive(Debug)]
-pub struct Coordinator<S: StateMachine> {
+pub(super) struct Coordinator<S: StateMachine> {
     pub key: Key,
     pub shard: Shard<S>,
     /// When it began to wait for followers; `None` once it serves.
@@ -47,12 +47,12 @@ pub struct Coordinator<S: StateMachine> {
 
 impl World {
     /// Returns a machine's coordinator if it is ready for requests.
-    pub fn coordinator<S: Kind>(&mut self, id: i32) -> Option<&mut Coordinator<S>> {
+    pub(super) fn coordinator<S: Kind>(&mut self, id: i32) -> Option<&mut Coordinator<S>> {
         S::of(self.machine(id).process.as_mut()?).as_mut().filter(|coordinator| coordinator.loaded_at.is_none())
     }
 
     /// This broker leads the partition from here on, and replays it into `state`.
-    pub fn load_shard<S: Kind>(&mut self, id: i32, key: Key, state: S) -> Run {
+    pub(super) fn load_shard<S: Kind>(&mut self, id: i32, key: Key, state: S) -> Run {
         // A real broker retries until it has file descriptors, so the shortage is suspended here.
         let _unhindered = self.machine(id).unhindered();
         let (now, rng, loaded_at) = (self.clock(id), self.rng.fork(), Some(self.now));
@@ -74,7 +74,7 @@ impl World {
     }
 
     /// Unloads the coordinator of a partition that this broker no longer leads.
-    pub fn unload_coordinator(&mut self, id: i32, key: Key) -> Run {
+    pub(super) fn unload_coordinator(&mut self, id: i32, key: Key) -> Run {
         self.unload::<GroupCoordinator>(id, key)?;
         self.unload::<TransactionCoordinator>(id, key)
     }
@@ -86,7 +86,7 @@ impl World {
     }
 
     /// Notifies a partition's coordinator of the current high watermark and time.
-    pub fn coordinator_advances(&mut self, id: i32, key: Key) -> Run {
+    pub(super) fn coordinator_advances(&mut self, id: i32, key: Key) -> Run {
         self.advance::<GroupCoordinator>(id, key)?;
         self.advance::<TransactionCoordinator>(id, key)
     }
@@ -111,7 +111,7 @@ impl World {
     }
 
     /// Calls the shard, appends what it wants to write, and delivers its responses.
-    pub fn with_shard<S: Kind>(&mut self, id: i32, call: impl FnOnce(&mut Shard<S>, Now) -> Outcome<S>) -> Run {
+    pub(super) fn with_shard<S: Kind>(&mut self, id: i32, call: impl FnOnce(&mut Shard<S>, Now) -> Outcome<S>) -> Run {
         let now = self.clock(id);
         let Some(mut coordinator) = S::of(self.process(id)?).take() else { return Ok(()) };
         let (key, outcome) = (coordinator.key, call(&mut coordinator.shard, now));
@@ -134,7 +134,7 @@ impl World {
         S::settled(self, id)
     }
 
-    pub fn append_entries(
+    pub(super) fn append_entries(
         &mut self,
         id: i32,
         key: Key,

@@ -14,24 +14,24 @@ const NOTICED_MS: u64 = 3_000;
 
 /// The state of the stall scenarios in one run.
 #[derive(Debug, Default)]
-pub struct Stalls {
+pub(super) struct Stalls {
     pub are_tried: bool,
     /// The broker that no fetch reaches.
     unreached: Option<i32>,
 }
 
 impl Stalls {
-    pub fn of(seed: u64) -> Stalls {
+    pub(super) fn of(seed: u64) -> Stalls {
         Stalls { are_tried: seed % 10 == 3, unreached: None }
     }
 
-    pub fn drops(&self, to: i32, message: &Message) -> bool {
+    pub(super) fn drops(&self, to: i32, message: &Message) -> bool {
         self.unreached == Some(to) && matches!(message, Message::Call(_, Call::Fetch(_)))
     }
 }
 
 impl World {
-    pub fn stall_leaders(&mut self) -> Run {
+    pub(super) fn stall_leaders(&mut self) -> Run {
         let stalls: [fn(&mut World, Key, i32) -> Run; 3] =
             [World::hang_leaders_disk, World::cut_leader_from_all, World::close_leaders_port];
         for stall in stalls {
@@ -48,7 +48,7 @@ impl World {
 
     /// Returns the error with which a stalled leader rejects a write, as `Node::rejection` does when the disk is
     /// healthy.
-    pub fn rejection_without_progress(&self, id: i32, key: Key, acks: Acks) -> Option<KafkaError> {
+    pub(super) fn rejection_without_progress(&self, id: i32, key: Key, acks: Acks) -> Option<KafkaError> {
         let (machine, now) = (&self.machines[id as usize - 1], self.clock(id));
         let standing = ReplicaHealth {
             is_cut_off: machine.process.as_ref()?.life.is_cut_off(now) && self.bug != Some(Bug::LeadsCutOff),
@@ -60,7 +60,7 @@ impl World {
     }
 
     /// Keeps the producers with this `acks` setting writing for `ms` milliseconds. `None` selects all producers.
-    pub fn write_for(&mut self, ms: u64, acks: Option<Acks>) -> Run {
+    pub(super) fn write_for(&mut self, ms: u64, acks: Option<Acks>) -> Run {
         let until = self.now + ms;
         while self.now < until {
             let writers = self.producers.iter_mut().filter(|it| acks.is_none() || it.acks == acks);

@@ -17,7 +17,7 @@ use ottla_storage::log::topic_id::parse_partition_metadata;
 const HANDOVER_MS: u64 = 700;
 
 impl World {
-    pub fn trouble(&mut self) {
+    pub(super) fn trouble(&mut self) {
         self.after(100, 600, Event::Trouble);
         let id = self.any();
         match self.rng.below(7) {
@@ -91,7 +91,7 @@ impl World {
     }
 
     /// A slow disk keeps another broker from applying leader changes, which delays a controlled shutdown.
-    pub fn hold_up_handover(&mut self, leaving: i32) {
+    pub(super) fn hold_up_handover(&mut self, leaving: i32) {
         let others = self.machines.iter().filter(|machine| machine.is_broker && machine.id != leaving);
         let others: Vec<i32> = others.map(|machine| machine.id).collect();
         let id = others[self.rng.below(others.len() as u64) as usize];
@@ -119,7 +119,7 @@ impl World {
         }
     }
 
-    pub fn copy_disk(&mut self, id: i32) {
+    pub(super) fn copy_disk(&mut self, id: i32) {
         if self.machine(id).disk.is_stopped() {
             return;
         }

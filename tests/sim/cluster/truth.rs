@@ -31,7 +31,7 @@ use std::sync::Arc;
 
 /// The reference model of the committed metadata and records.
 #[derive(Debug, Default)]
-pub struct Truth {
+pub(super) struct Truth {
     /// Committed metadata by base offset.
     metadata: BTreeMap<i64, Bytes>,
     metadata_end: i64,
@@ -50,7 +50,7 @@ pub struct Truth {
 
 /// The committed state of one partition.
 #[derive(Debug)]
-pub struct Committed {
+pub(super) struct Committed {
     pub topic: String,
     pub registration: Arc<PartitionRegistration>,
     /// Leaders by leader epoch.
@@ -147,37 +147,37 @@ fn eligible(registration: &PartitionRegistration) -> BTreeSet<i32> {
 }
 
 impl Truth {
-    pub fn metadata_end(&self) -> i64 {
+    pub(super) fn metadata_end(&self) -> i64 {
         self.metadata_end
     }
 
     /// Partitions that a broker has a replica of.
-    pub fn held_by(&self, id: i32) -> Vec<Key> {
+    pub(super) fn held_by(&self, id: i32) -> Vec<Key> {
         let held = self.partitions.iter().filter(|(_, known)| known.registration.replicas.contains(&id));
         held.map(|(key, _)| *key).collect()
     }
 
     /// Returns the offset up to which records can be deleted without losing producer state that a retry or an in-flight
     /// request still needs.
-    pub fn deletable(&self, key: Key, is_needed: impl Fn(&Batch) -> bool) -> i64 {
+    pub(super) fn deletable(&self, key: Key, is_needed: impl Fn(&Batch) -> bool) -> i64 {
         let Some(committed) = self.partitions.get(&key) else { return 0 };
         committed.batches.values().find(|batch| is_needed(batch)).map_or(committed.end, |batch| batch.base)
     }
 
     /// The latest committed metadata.
-    pub fn image(&self) -> &MetadataImage {
+    pub(super) fn image(&self) -> &MetadataImage {
         self.replayed.loader.image()
     }
 
     /// Checks that a node's metadata image equals a replay of the log.
-    pub fn check_image(&self, id: i32, image: &MetadataImage) -> Run {
+    pub(super) fn check_image(&self, id: i32, image: &MetadataImage) -> Run {
         let known = self.images.get(&image.last_offset());
         ensure!(known == Some(image), "metadata of {id} at {} is not what the log gives", image.last_offset());
         Ok(())
     }
 
     /// Records the quorum leader of a term, and checks that the term has no other leader.
-    pub fn leads_quorum(&mut self, id: i32, term: u64) -> Run {
+    pub(super) fn leads_quorum(&mut self, id: i32, term: u64) -> Run {
         let leader = *self.controllers.entry(term).or_insert(id);
         ensure!(leader == id, "controllers {leader} and {id} both lead term {term}");
         Ok(())
@@ -385,14 +385,14 @@ impl Committed {
         Ok(())
     }
 
-    pub fn has(&self, batch: &Batch) -> bool {
+    pub(super) fn has(&self, batch: &Batch) -> bool {
         self.batches
             .get(&batch.base)
             .is_some_and(|known| known.bytes == batch.bytes || self.is_compacted && batch.is_compacted_from(known))
     }
 
     /// Checks that a batch which a replica treats as committed matches the model.
-    pub fn check(&self, id: i32, batch: &Batch) -> Run {
+    pub(super) fn check(&self, id: i32, batch: &Batch) -> Run {
         if batch.last < self.start {
             return Ok(());
         }
@@ -413,7 +413,7 @@ impl World {
     // ---- metadata ----
 
     /// Records a metadata batch that a voter has committed, and checks that all voters agree on it.
-    pub fn metadata_committed(&mut self, id: i32, base_offset: i64, bytes: &Bytes) -> Run {
+    pub(super) fn metadata_committed(&mut self, id: i32, base_offset: i64, bytes: &Bytes) -> Run {
         let truth = &mut self.truth;
         if let Some(known) = truth.metadata.get(&base_offset) {
             ensure!(known == bytes, "controller {id} has committed something else at {base_offset}");
@@ -524,14 +524,14 @@ impl World {
     // ---- partitions ----
 
     /// Checks that a metadata record has removed the replica whose records are about to be deleted.
-    pub fn may_delete(&mut self, id: i32, key: Key) -> Run {
+    pub(super) fn may_delete(&mut self, id: i32, key: Key) -> Run {
         let is_reported = self.truth.let_go.contains(&(id, key));
         ensure!(is_reported, "{id} deletes the records of {key:?}, and no record of the metadata says so");
         Ok(())
     }
 
     /// Checks that no broker has mistaken the quorum for a different one.
-    pub fn check_metadata_kept(&self) -> Run {
+    pub(super) fn check_metadata_kept(&self) -> Run {
         for Machine { id, disk, .. } in &self.machines {
             for entry in disk.read_dir(Path::new(LOG_DIR))? {
                 let is_aside = entry.name.starts_with(CLUSTER_METADATA_TOPIC) && entry.name.ends_with("-stray");
@@ -542,7 +542,7 @@ impl World {
     }
 
     /// Returns the machine, topic and last segment of every log on disk, including logs that were set aside.
-    pub fn records_on_disks(&self) -> Run<Vec<(i32, String, Vec<u8>)>> {
+    pub(super) fn records_on_disks(&self) -> Run<Vec<(i32, String, Vec<u8>)>> {
         let mut found = Vec::new();
         for Machine { id, disk, .. } in &self.machines {
             for entry in disk.read_dir(Path::new(LOG_DIR))? {

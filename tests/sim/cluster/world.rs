@@ -26,14 +26,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The network address of all clients, which run on no machine.
-pub const CLIENTS: i32 = 0;
+pub(super) const CLIENTS: i32 = 0;
 
 /// When everything begins.
 const START_MS: u64 = 1_000;
 /// How long faults are injected.
 const CHAOS_MS: u64 = 6_000;
 /// How long the cluster may take to recover.
-pub const HEALING_MS: u64 = 20_000;
+pub(super) const HEALING_MS: u64 = 20_000;
 /// How long a controller is unresponsive, and how long brokers face a quorum that has lost its metadata.
 const SILENCE_MS: u64 = 12_000;
 /// The longest time that a slow disk takes for the IO of one event.
@@ -43,7 +43,7 @@ const CLIENT_MS: u64 = 120;
 
 /// A scheduled event.
 #[derive(Debug)]
-pub enum Event {
+pub(super) enum Event {
     /// A message gets to a machine, or to a client.
     Arrive(Envelope),
     /// A call times out.
@@ -74,7 +74,7 @@ pub enum Event {
 
 /// A scheduled task of a process.
 #[derive(Debug)]
-pub enum Task {
+pub(super) enum Task {
     /// The controller's timer fires. It was set for this time on the machine's monotonic clock.
     Tick(u64),
     /// The controller carries out what is due.
@@ -124,7 +124,7 @@ impl Task {
 
 /// The complete state of one simulated run.
 #[derive(Debug)]
-pub struct World {
+pub(super) struct World {
     pub rng: Rng,
     pub load: Load,
     pub has_transactions: bool,
@@ -173,7 +173,7 @@ pub struct World {
 }
 
 impl World {
-    pub fn new(load: Load, seed: u64, bug: Option<Bug>) -> World {
+    pub(super) fn new(load: Load, seed: u64, bug: Option<Bug>) -> World {
         let mut rng = Rng::from_seed(seed ^ 0xc1u64.rotate_left(32));
         let count = 3 + rng.below(3) as i32;
         let has_dedicated_controllers =
@@ -251,20 +251,20 @@ impl World {
 
     // ---- what happened ----
 
-    pub fn trace(&self) -> u64 {
+    pub(super) fn trace(&self) -> u64 {
         self.trace
     }
 
-    pub fn seen(&self) -> BTreeMap<&'static str, u64> {
+    pub(super) fn seen(&self) -> BTreeMap<&'static str, u64> {
         self.seen.clone()
     }
 
-    pub fn saw(&mut self, what: &'static str) {
+    pub(super) fn saw(&mut self, what: &'static str) {
         *self.seen.entry(what).or_default() += 1;
     }
 
     /// Adds to the trace.
-    pub fn note(&mut self, id: i32, what: impl FnOnce() -> String) {
+    pub(super) fn note(&mut self, id: i32, what: impl FnOnce() -> String) {
         let what = what();
         for byte in what.bytes().chain([id as u8]).chain(self.now.to_le_bytes()) {
             self.trace = (self.trace ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
@@ -277,18 +277,18 @@ impl World {
     // ---- time ----
 
     /// Schedules an event in `least..least + spread` milliseconds.
-    pub fn after(&mut self, least: u64, spread: u64, event: Event) {
+    pub(super) fn after(&mut self, least: u64, spread: u64, event: Event) {
         let at = self.now + least + self.rng.below(spread);
         self.at(at, event);
     }
 
-    pub fn at(&mut self, at: u64, event: Event) {
+    pub(super) fn at(&mut self, at: u64, event: Event) {
         self.next_event += 1;
         self.events.insert((at, self.next_event), event);
     }
 
     /// Postpones events. Returns false if there are none.
-    pub fn postpone(&mut self, ms: u64, which: impl Fn(&Event) -> bool) -> bool {
+    pub(super) fn postpone(&mut self, ms: u64, which: impl Fn(&Event) -> bool) -> bool {
         let found: Vec<(u64, u64)> = self.events.iter().filter(|(_, e)| which(e)).map(|(at, _)| *at).collect();
         for (at, n) in &found {
             let event = self.events.remove(&(*at, *n));
@@ -298,33 +298,33 @@ impl World {
     }
 
     /// Schedules a task for a process in `least..least + spread` milliseconds, if it still lives then.
-    pub fn due(&mut self, id: i32, least: u64, spread: u64, task: Task) {
+    pub(super) fn due(&mut self, id: i32, least: u64, spread: u64, task: Task) {
         let life = self.machine(id).life;
         self.after(least, spread, Event::Due(id, life, task));
     }
 
     /// What a machine's clocks say.
-    pub fn clock(&self, id: i32) -> Now {
+    pub(super) fn clock(&self, id: i32) -> Now {
         self.machines[id as usize - 1].clock(self.now)
     }
 
     // ---- machines ----
 
-    pub fn machine(&mut self, id: i32) -> &mut Machine {
+    pub(super) fn machine(&mut self, id: i32) -> &mut Machine {
         &mut self.machines[id as usize - 1]
     }
 
-    pub fn ids(&self) -> std::ops::RangeInclusive<i32> {
+    pub(super) fn ids(&self) -> std::ops::RangeInclusive<i32> {
         1..=self.machines.len() as i32
     }
 
     /// Returns all topics that the run creates.
-    pub fn topics(&self) -> impl Iterator<Item = &'static Topic> + use<> {
+    pub(super) fn topics(&self) -> impl Iterator<Item = &'static Topic> + use<> {
         self.topics_of_load().iter().chain(self.has_extra_faults.then_some(&OFFSETS))
     }
 
     /// Returns the workload's topics, which clients read and administrators reassign.
-    pub fn topics_of_load(&self) -> &'static [Topic] {
+    pub(super) fn topics_of_load(&self) -> &'static [Topic] {
         match self.load {
             _ if self.has_transactions => &transactions::TOPICS,
             Load::Damage => &damage::TOPICS,
@@ -333,7 +333,7 @@ impl World {
         }
     }
 
-    pub fn is_compacted(&self, topic: &str) -> bool {
+    pub(super) fn is_compacted(&self, topic: &str) -> bool {
         match self.has_transactions {
             true => transactions::COMPACTED.contains(&topic),
             false => self.load == Load::Healthy && topic != healthy::EVENTS,
@@ -341,12 +341,12 @@ impl World {
     }
 
     /// Returns the id of a random machine.
-    pub fn any(&mut self) -> i32 {
+    pub(super) fn any(&mut self) -> i32 {
         self.rng.below(self.machines.len() as u64) as i32 + 1
     }
 
     /// The metadata that a client gets from some reachable broker.
-    pub fn ask_for_metadata(&mut self) -> Option<Arc<MetadataImage>> {
+    pub(super) fn ask_for_metadata(&mut self) -> Option<Arc<MetadataImage>> {
         let first = self.any();
         let count = self.machines.len() as i32;
         for n in 0..count {
@@ -368,7 +368,7 @@ impl World {
     // ---- calls ----
 
     /// Sends a request to a machine. The outcome is delivered to `purpose` within `timeout_ms`.
-    pub fn call(&mut self, from: i32, to: i32, call: Call, purpose: Purpose, timeout_ms: u64) -> u64 {
+    pub(super) fn call(&mut self, from: i32, to: i32, call: Call, purpose: Purpose, timeout_ms: u64) -> u64 {
         let token = self.wait_for(from, purpose, timeout_ms);
         let delay = self.delay();
         self.send(from, to, Message::Call(token, call), delay);
@@ -376,7 +376,7 @@ impl World {
     }
 
     /// Registers a pending call and its timeout like [`World::call`], but sends no message.
-    pub fn wait_for(&mut self, from: i32, purpose: Purpose, timeout_ms: u64) -> u64 {
+    pub(super) fn wait_for(&mut self, from: i32, purpose: Purpose, timeout_ms: u64) -> u64 {
         self.next_call += 1;
         let life = if from == CLIENTS { 0 } else { self.machine(from).life };
         self.calls.insert(self.next_call, Waiting { from, life, purpose });
@@ -385,7 +385,7 @@ impl World {
     }
 
     /// Delivers a response if the caller is still waiting.
-    pub fn on_response(&mut self, token: u64, reply: Reply) -> Run {
+    pub(super) fn on_response(&mut self, token: u64, reply: Reply) -> Run {
         let Some(waiting) = self.calls.remove(&token) else { return Ok(()) };
         if waiting.from != CLIENTS && !self.is_alive(waiting.from, waiting.life) {
             return Ok(());
@@ -400,7 +400,7 @@ impl World {
         }
     }
 
-    pub fn is_alive(&self, id: i32, life: u32) -> bool {
+    pub(super) fn is_alive(&self, id: i32, life: u32) -> bool {
         let machine = &self.machines[id as usize - 1];
         machine.life == life && machine.process.is_some()
     }
@@ -417,7 +417,7 @@ impl World {
         }
     }
 
-    pub fn step(&mut self) -> Run {
+    pub(super) fn step(&mut self) -> Run {
         let Some(((at, _), event)) = self.events.pop_first() else {
             return Err(Stop::Violation("the event queue is empty".into()));
         };
@@ -529,7 +529,7 @@ impl World {
     }
 
     /// A complete run: faults are injected for a while, and then the cluster must recover.
-    pub fn run(&mut self) -> Result<(), String> {
+    pub(super) fn run(&mut self) -> Result<(), String> {
         let result = match self.load {
             Load::Plain => self.try_to_run(),
             Load::Transactions => self.run_transactions(),
@@ -647,7 +647,7 @@ impl World {
     }
 
     /// Processes events until every replica is in sync and every producer has new acknowledgements.
-    pub fn await_recovery(&mut self, timeout_ms: u64) -> Run {
+    pub(super) fn await_recovery(&mut self, timeout_ms: u64) -> Run {
         let deadline = self.now + timeout_ms;
         self.group.acked_after_faults = 0;
         self.producers.iter_mut().for_each(|producer| producer.acked_after_faults = 0);

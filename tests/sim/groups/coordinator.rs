@@ -21,7 +21,7 @@ use ottla_storage::log::{AppendError, AppendOrigin};
 
 impl World {
     /// Replays the log. The coordinator gets no requests until that is complete.
-    pub fn load_coordinator(&mut self) -> Run {
+    pub(crate) fn load_coordinator(&mut self) -> Run {
         let rng = self.rng.fork();
         let loading = self.replay_coordinator(rng, self.bug)?;
         if let Some(node) = &mut self.node {
@@ -47,7 +47,7 @@ impl World {
     }
 
     /// Leadership of the partition moves away, and waiting requests get their responses.
-    pub fn unload_coordinator(&mut self) -> Run {
+    pub(crate) fn unload_coordinator(&mut self) -> Run {
         let now = self.now;
         let Some(node) = &mut self.node else { return Ok(()) };
         node.loading = None;
@@ -60,7 +60,7 @@ impl World {
         Ok(())
     }
 
-    pub fn coordinator_high_watermark(&mut self) -> Run {
+    pub(crate) fn coordinator_high_watermark(&mut self) -> Run {
         let tp = self.offsets_tp.clone();
         let (mark, too_early) = (self.replica(&tp)?.log().high_watermark(), self.bug == Some(Bug::LoadedTooEarly));
         let now = self.now;
@@ -82,7 +82,7 @@ impl World {
         self.coordinate(None, |shard, now| shard.on_loaded(mark, now))
     }
 
-    pub fn coordinator_timers(&mut self) -> Run {
+    pub(crate) fn coordinator_timers(&mut self) -> Run {
         let due = |w: &World| {
             let shard = w.node.as_ref()?.shard.as_ref()?;
             shard.next_deadline().filter(|deadline| *deadline <= w.now.mono_ms)

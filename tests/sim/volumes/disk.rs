@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Where a lost volume is until it returns. Before that, what takes its place is here.
-pub const ELSEWHERE: &str = "/elsewhere";
+pub(super) const ELSEWHERE: &str = "/elsewhere";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fault {
+pub(super) enum Fault {
     /// An empty directory takes the volume's place, as after an unmount or under a new mount.
     Unmounted,
     Renamed,
@@ -25,7 +25,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    pub const ALL: [(Fault, &str); 6] = [
+    pub(super) const ALL: [(Fault, &str); 6] = [
         (Fault::Unmounted, "unmounted"),
         (Fault::Renamed, "renamed"),
         (Fault::Swapped, "swapped"),
@@ -35,14 +35,14 @@ impl Fault {
     ];
 
     /// Whether the directory itself stays at its path.
-    pub fn keeps_directory(self) -> bool {
+    pub(super) fn keeps_directory(self) -> bool {
         matches!(self, Fault::Emptied | Fault::Overwritten | Fault::Unwritable)
     }
 }
 
 /// A fault of one log directory.
 #[derive(Clone, Debug)]
-pub struct Loss {
+pub(super) struct Loss {
     pub fault: Fault,
     pub dir: &'static Path,
     /// The number of calls to the disk that still come before it. `None` once it has happened.
@@ -52,7 +52,7 @@ pub struct Loss {
 }
 
 impl Loss {
-    pub fn new(fault: Fault, dir: &'static Path, calls_left: u64) -> Loss {
+    pub(super) fn new(fault: Fault, dir: &'static Path, calls_left: u64) -> Loss {
         Loss { fault, dir, calls_left: Some(calls_left), moved: Vec::new() }
     }
 
@@ -68,7 +68,7 @@ impl Loss {
     }
 
     /// Brings the volume back.
-    pub fn end(&self, sim: &SimStorage) -> io::Result<()> {
+    pub(super) fn end(&self, sim: &SimStorage) -> io::Result<()> {
         if self.calls_left.is_some() { Ok(()) } else { self.toggle(sim, true) }
     }
 
@@ -86,7 +86,7 @@ impl Loss {
 
 /// The disk as the node sees it. A loss can happen before any call, so also between a check and what follows it.
 #[derive(Clone, Debug)]
-pub struct Disk {
+pub(super) struct Disk {
     pub sim: SimStorage,
     /// `sim`, or a directory in it.
     view: Arc<dyn Storage>,
@@ -95,17 +95,17 @@ pub struct Disk {
 }
 
 impl Disk {
-    pub fn new(bug: Option<Bug>) -> Disk {
+    pub(super) fn new(bug: Option<Bug>) -> Disk {
         let sim = SimStorage::new();
         Disk { view: Arc::new(sim.clone()), sim, loss: Arc::default(), bug }
     }
 
-    pub fn loss(&self) -> MutexGuard<'_, Option<Loss>> {
+    pub(super) fn loss(&self) -> MutexGuard<'_, Option<Loss>> {
         self.loss.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Counts a call, and returns the storage for it.
-    pub fn next(&self) -> &dyn Storage {
+    pub(super) fn next(&self) -> &dyn Storage {
         if let Some(loss) = &mut *self.loss() {
             match &mut loss.calls_left {
                 Some(0) => loss.begin(&self.sim).expect("the volume is there to be lost"),
@@ -117,7 +117,7 @@ impl Disk {
     }
 
     /// Returns everything at and below `root`, by its path from there. A directory has no content.
-    pub fn tree(&self, root: &Path) -> io::Result<BTreeMap<PathBuf, Option<Vec<u8>>>> {
+    pub(super) fn tree(&self, root: &Path) -> io::Result<BTreeMap<PathBuf, Option<Vec<u8>>>> {
         let mut tree = BTreeMap::new();
         let mut dirs = Vec::from_iter(self.sim.exists(root).then(PathBuf::new));
         while let Some(dir) = dirs.pop() {

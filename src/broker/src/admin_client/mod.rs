@@ -3,7 +3,7 @@
 //!
 //! Invariant: these requests have every permission. Callers authorize their user first, and filter the responses.
 
-pub mod offsets;
+pub(crate) mod offsets;
 
 use crate::apis;
 use bytes::{Buf, Bytes, BytesMut};
@@ -26,7 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-pub async fn ask<R: Request>(
+pub(crate) async fn ask<R: Request>(
     node: &Arc<Node>,
     broker: i32,
     request: &R,
@@ -68,7 +68,7 @@ async fn ask_here<R: Request>(
 }
 
 /// Sends requests to several brokers concurrently. The responses are unordered.
-pub async fn ask_each<R>(
+pub(crate) async fn ask_each<R>(
     node: &Arc<Node>,
     requests: impl IntoIterator<Item = (i32, R)>,
     version: i16,
@@ -88,12 +88,12 @@ where
     responses
 }
 
-pub fn alive_brokers(node: &Node) -> Vec<i32> {
+pub(crate) fn alive_brokers(node: &Node) -> Vec<i32> {
     node.metadata.image().alive_brokers().map(|broker| broker.id).collect()
 }
 
 /// Turns the error code of a response into a result.
-pub fn checked(code: i16) -> Result<(), KafkaError> {
+pub(crate) fn checked(code: i16) -> Result<(), KafkaError> {
     let error = KafkaError::from_code(code).unwrap_or(KafkaError::UnknownServerError);
     if error.is_none() { Ok(()) } else { Err(error) }
 }

@@ -14,10 +14,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// A topic name and a partition index.
-pub type Partition = (Arc<str>, i32);
+pub(crate) type Partition = (Arc<str>, i32);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OffsetSpec {
+pub(crate) enum OffsetSpec {
     Start,
     /// The last stable offset.
     Stable,
@@ -30,7 +30,7 @@ pub enum OffsetSpec {
 }
 
 /// Lists offsets. Partitions whose leader does not respond are left out.
-pub async fn of_partitions(
+pub(crate) async fn of_partitions(
     node: &Arc<Node>,
     partitions: impl IntoIterator<Item = Partition>,
     spec: OffsetSpec,
@@ -66,7 +66,7 @@ pub async fn of_partitions(
 }
 
 #[derive(Clone, Debug)]
-pub struct Group {
+pub(crate) struct Group {
     pub name: String,
     /// `classic`, `consumer`, `share` or `streams`.
     pub kind: String,
@@ -75,13 +75,13 @@ pub struct Group {
 }
 
 impl Group {
-    pub fn is_share(&self) -> bool {
+    pub(crate) fn is_share(&self) -> bool {
         self.kind == "share"
     }
 }
 
 /// Lists the groups that these brokers coordinate, sorted by name. The error says why the list is incomplete.
-pub async fn groups(node: &Arc<Node>, brokers: Vec<i32>) -> (Vec<Group>, Result<(), KafkaError>) {
+pub(crate) async fn groups(node: &Arc<Node>, brokers: Vec<i32>) -> (Vec<Group>, Result<(), KafkaError>) {
     let image = node.metadata.image_full();
     let mut groups = Vec::new();
     let mut is_complete = Ok(());
@@ -102,7 +102,7 @@ pub async fn groups(node: &Arc<Node>, brokers: Vec<i32>) -> (Vec<Group>, Result<
 
 /// A group's position in one partition.
 #[derive(Clone, Debug)]
-pub struct Position {
+pub(crate) struct Position {
     pub partition: Partition,
     pub offset: i64,
     pub metadata: String,
@@ -111,7 +111,7 @@ pub struct Position {
 }
 
 /// Returns the positions by group name. A group with an error in any partition is left out.
-pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, Vec<Position>> {
+pub(crate) async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, Vec<Position>> {
     let mut plain = BTreeMap::<i32, OffsetFetchRequest>::new();
     let mut shared = BTreeMap::<i32, DescribeShareGroupOffsetsRequest>::new();
     for group in groups {

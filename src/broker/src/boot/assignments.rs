@@ -29,7 +29,7 @@ const AT_ONCE_MAX: usize = 2_250;
 type Assignments = BTreeMap<(Uuid, i32), Uuid>;
 
 /// Sends AssignReplicasToDirs, once `metadata.version` supports it. Runs until dropped.
-pub async fn run(node: Arc<Node>) {
+pub(super) async fn run(node: Arc<Node>) {
     let mut applied = node.metadata.subscribe();
     // Recreated logs that Kafka's controllers believe to be in LOST, with the directories where they are.
     let mut passed_over = Assignments::new();
@@ -96,7 +96,7 @@ fn is_believed_lost(node: &Node, (topic_id, index): (Uuid, i32)) -> bool {
 
 /// Under Kafka's controllers, removes replicas on a full or hung disk from the ISR if other replicas can continue. The
 /// metadata then shows them in LOST, which `ReplicaManager::ensure` corrects. Runs until dropped.
-pub async fn leave_isr_when_disk_stalls(node: Arc<Node>) {
+pub(crate) async fn leave_isr_when_disk_stalls(node: Arc<Node>) {
     let directories = node.replicas.directories();
     let mut changes = directories.subscribe();
     loop {

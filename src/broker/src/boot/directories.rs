@@ -48,7 +48,7 @@ impl Directories {
     /// Locks every directory, formats them if all are new and the node may do so, verifies their identity, and scans
     /// them. As in Kafka's container image, new directories get the id in `CLUSTER_ID`, and those of another cluster are
     /// rejected.
-    pub fn open(
+    pub(super) fn open(
         config: &NodeConfig,
         options: &Options,
         storage: &Arc<dyn Storage>,

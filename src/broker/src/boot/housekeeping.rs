@@ -31,7 +31,7 @@ pub(super) async fn watch_metadata_disk(node: Arc<Node>, mut is_disk_full: tokio
 
 /// Probes full directories, and logs that could not be opened for lack of disk space, descriptors or memory. Tells
 /// `publisher` when such logs may be tried again. Runs until dropped.
-pub async fn probes(node: Arc<Node>, publisher: Sender<Notice>) {
+pub(crate) async fn probes(node: Arc<Node>, publisher: Sender<Notice>) {
     loop {
         node.replicas.wait_for_transient_failure().await;
         time::sleep(PROBE_INTERVAL).await;
@@ -44,7 +44,7 @@ pub async fn probes(node: Arc<Node>, publisher: Sender<Notice>) {
 }
 
 /// Runs retention, checkpoints, and the expiry of producers and cached state, until dropped.
-pub async fn run(node: Arc<Node>) {
+pub(crate) async fn run(node: Arc<Node>) {
     let mut directories = JoinSet::new();
     for directory in node.replicas.directories().indexes() {
         directories.spawn(run_in(Arc::clone(&node), directory));

@@ -34,7 +34,7 @@ const ROUNDS_BETWEEN_REMINDERS: u32 = 10;
 const NO_RECORDS: Limits = Limits { wait_ms_max: 0, bytes_min: 0, bytes_max: 0, partition_bytes_max: 0 };
 
 /// Polls the leaders' log start offsets while a directory is short of space. Runs until dropped.
-pub async fn run(node: Arc<Node>) {
+pub(super) async fn run(node: Arc<Node>) {
     let directories = node.replicas.directories();
     let mut changes = directories.subscribe();
     let mut links: HashMap<i32, Link> = HashMap::new();

@@ -57,12 +57,12 @@ pub(super) struct Policy {
 }
 
 impl Policy {
-    pub fn new(limit_bytes: Option<u64>) -> Policy {
+    pub(super) fn new(limit_bytes: Option<u64>) -> Policy {
         Policy { limit_bytes, ..Policy::default() }
     }
 
     /// `measure` returns the anonymous memory, if the system reports it. It is not called while the node is idle.
-    pub fn check(&mut self, now: Duration, cpu_time: Duration, measure: impl FnOnce() -> Option<u64>) -> Decision {
+    pub(super) fn check(&mut self, now: Duration, cpu_time: Duration, measure: impl FnOnce() -> Option<u64>) -> Decision {
         let elapsed = now.saturating_sub(std::mem::replace(&mut self.checked, now));
         let used = cpu_time.saturating_sub(std::mem::replace(&mut self.cpu_time, cpu_time));
         let idle = elapsed.min(IDLE_CREDIT_MAX) / IDLE_DIVISOR;
@@ -101,13 +101,13 @@ impl Policy {
     }
 
     /// Notes an event that frees much memory with little CPU time.
-    pub fn note_work(&mut self) {
+    pub(crate) fn note_work(&mut self) {
         self.has_worked = true;
     }
 
     /// Records a release that took `cost` of CPU time and left `bytes`. No CPU time up to `cpu_time` counts as work:
     /// `cost` covers only one thread, and the time of the others would make each release cause the next.
-    pub fn on_released(&mut self, now: Duration, cpu_time: Duration, cost: Duration, bytes: u64) {
+    pub(crate) fn on_released(&mut self, now: Duration, cpu_time: Duration, cost: Duration, bytes: u64) {
         self.cpu_time = cpu_time;
         self.released = Some(now);
         self.release_cost = cost;
@@ -116,7 +116,7 @@ impl Policy {
 
     /// Whether to warn that `state_bytes`, which remain outside the budgets after a release, leave them too little.
     /// That must be so twice in a row, because a large request can end between the measurements of memory and budgets.
-    pub fn should_warn(&mut self, now: Duration, state_bytes: u64) -> bool {
+    pub(crate) fn should_warn(&mut self, now: Duration, state_bytes: u64) -> bool {
         let is_too_large = self.is_near_limit(state_bytes);
         let was_too_large = std::mem::replace(&mut self.was_state_too_large, is_too_large);
         let warns = is_too_large && was_too_large && self.warned.is_none_or(|at| now >= at + WARNING_INTERVAL);
@@ -126,7 +126,7 @@ impl Policy {
         warns
     }
 
-    pub fn is_near_limit(&self, bytes: u64) -> bool {
+    pub(crate) fn is_near_limit(&self, bytes: u64) -> bool {
         self.limit_bytes.is_some_and(|limit| bytes > limit / 3 * 2)
     }
 }

@@ -29,7 +29,7 @@ use std::sync::mpsc::Receiver;
 
 /// The parts of the node that follow the metadata.
 #[derive(Debug)]
-pub struct Publisher {
+pub(crate) struct Publisher {
     pub node_id: i32,
     /// The image that handlers see.
     pub metadata: Arc<MetadataCache>,
@@ -61,7 +61,7 @@ pub struct Publisher {
 
 impl Publisher {
     /// Applies the notices that come in, until all senders are gone.
-    pub fn run(mut self, incoming: &Receiver<Notice>) {
+    pub(crate) fn run(mut self, incoming: &Receiver<Notice>) {
         let mut committed: Option<Published> = None;
         // What the records have removed until the first image is applied.
         let mut removals = Vec::new();

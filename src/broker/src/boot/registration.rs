@@ -17,7 +17,7 @@ use tracing::{info, warn};
 const RETRY: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug)]
-pub struct Registration {
+pub(crate) struct Registration {
     /// A random id of this process.
     pub incarnation_id: ottla_base::ids::Uuid,
     /// Listeners for clients.
@@ -31,7 +31,7 @@ pub struct Registration {
 
 impl Registration {
     /// The request that registers this node as a controller.
-    pub fn of_controller(&self, node: &Node) -> Request {
+    pub(crate) fn of_controller(&self, node: &Node) -> Request {
         Request::RegisterController(RegisterController {
             controller_id: node.id,
             incarnation_id: self.incarnation_id,
@@ -41,7 +41,7 @@ impl Registration {
     }
 
     /// The request that registers this node as a broker.
-    pub fn of_broker(&self, node: &Node) -> Request {
+    pub(crate) fn of_broker(&self, node: &Node) -> Request {
         Request::RegisterBroker(RegisterBroker {
             broker_id: node.id,
             cluster_id: node.cluster_id.clone(),
@@ -72,7 +72,7 @@ fn missing_registration(image: &MetadataImage, node: &Node, registration: &Regis
 }
 
 /// Registers again whenever the registration is missing from the metadata. Returns when that can no longer happen.
-pub async fn keep_registered(node: Arc<Node>, registration: Registration) {
+pub(crate) async fn keep_registered(node: Arc<Node>, registration: Registration) {
     let timeout_ms = node.config.controller.initial_registration_timeout_ms;
     // A sole voter publishes no metadata before its first request, and serves only super users until it is registered.
     // Send a request here, because a controller-only node might never receive one.

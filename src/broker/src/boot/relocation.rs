@@ -30,7 +30,7 @@ pub(super) struct Relocation<'a> {
 }
 
 impl Relocation<'_> {
-    pub fn run(&self) -> Result<(), Error> {
+    pub(super) fn run(&self) -> Result<(), Error> {
         // Windows cannot rename a directory that has an open file, so the locks are not kept.
         lock_nodes(self.from)?;
         self.to.parent().map_or(Ok(()), fs::create_dir_all)?;
@@ -76,7 +76,7 @@ impl Relocation<'_> {
     }
 
     /// Does steps 3 and 4, if a move has come that far.
-    pub fn finish_interrupted(&self) -> Result<(), Error> {
+    pub(crate) fn finish_interrupted(&self) -> Result<(), Error> {
         let (staging, retired) = (self.staging(), self.retired());
         let is_retired = owner(&retired) == Some(Owner::ThisUser);
         // A reboot may have cleared the temporary directory at any step.

@@ -88,7 +88,7 @@ pub(super) struct Wired {
 
 impl Wiring<'_> {
     /// Makes all parts, and starts the metadata source and the publisher.
-    pub fn wire(mut self, config: NodeConfig) -> Result<Wired, StartError> {
+    pub(super) fn wire(mut self, config: NodeConfig) -> Result<Wired, StartError> {
         let effects = EffectRunner::new(
             Arc::clone(&self.storage),
             Arc::clone(&self.clock),

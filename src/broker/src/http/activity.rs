@@ -14,7 +14,7 @@ use serde_json::json;
 use std::sync::Arc;
 
 /// Responds to a GET. Neither a mark nor a topic name has characters that a URL must encode.
-pub async fn get(node: &Arc<Node>, user: &User, query: &str) -> HttpResult {
+pub(super) async fn get(node: &Arc<Node>, user: &User, query: &str) -> HttpResult {
     let (mut since, mut topic) = (None, None);
     for parameter in query.split('&').filter(|it| !it.is_empty()) {
         match parameter.split_once('=').unwrap_or((parameter, "")) {
@@ -31,7 +31,7 @@ pub async fn get(node: &Arc<Node>, user: &User, query: &str) -> HttpResult {
 }
 
 /// Returns the activity since a mark, or else since startup or the last reset.
-pub async fn list(node: &Arc<Node>, user: &User, since: Option<i64>, topic: Option<&str>) -> HttpResult {
+pub(super) async fn list(node: &Arc<Node>, user: &User, since: Option<i64>, topic: Option<&str>) -> HttpResult {
     let (nodes, unreached) = gather::<Facts>(node, Part::Activity).await?;
     let coverage = if unreached.is_empty() { Coverage::AllBrokers } else { Coverage::SomeBrokers };
     let scope = Scope { since: since.unwrap_or(0).max(0), coverage };

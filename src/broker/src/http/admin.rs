@@ -33,7 +33,7 @@ use tokio::sync::{Semaphore, oneshot};
 /// The variable that sets the address if the command line does not.
 pub const VARIABLE: &str = "OTTLA_ADMIN_LISTENER";
 /// The port of the controls and the UI if no address is given.
-pub const DEFAULT_PORT: &str = "9404";
+pub(crate) const DEFAULT_PORT: &str = "9404";
 
 const LOGGER: &str = "kafka.server.KafkaRaftServer";
 const DIAGNOSES_PATH: &str = "/diagnoses";

@@ -29,7 +29,7 @@ use tokio::net::TcpStream;
 const PATH: &str = "/v1/broker-state";
 
 #[derive(Debug)]
-pub struct Agent {
+pub(crate) struct Agent {
     hosts: Hosts,
     tls: Option<tls::Server>,
     is_broker: bool,
@@ -38,7 +38,7 @@ pub struct Agent {
 
 impl Agent {
     /// Starts serving on the current runtime.
-    pub fn open(bound: Bound, tls: Option<tls::Server>, is_broker: bool) -> io::Result<Arc<Agent>> {
+    pub(crate) fn open(bound: Bound, tls: Option<tls::Server>, is_broker: bool) -> io::Result<Arc<Agent>> {
         let agent = Arc::new(Agent { hosts: bound.hosts, tls, is_broker, node: OnceLock::new() });
         let shared = Arc::clone(&agent);
         let serve = move |stream, local| serve(stream, local, Arc::clone(&shared));
@@ -47,7 +47,7 @@ impl Agent {
     }
 
     /// Reports the state of `node` from now on. Precondition: the node has not registered yet.
-    pub fn watch(&self, node: &Arc<Node>) {
+    pub(crate) fn watch(&self, node: &Arc<Node>) {
         node.replicas.recovery().watch();
         self.node.get_or_init(|| Arc::clone(node));
     }

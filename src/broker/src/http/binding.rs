@@ -140,11 +140,11 @@ pub(super) enum AllBusy {
 
 /// Accepts connections on all sockets of a port, so that they share one connection limit.
 #[derive(Debug)]
-pub struct Acceptor(Vec<TcpListener>);
+pub(super) struct Acceptor(Vec<TcpListener>);
 
 impl Acceptor {
     /// Registers the sockets with the current runtime.
-    pub fn new(sockets: Vec<std::net::TcpListener>) -> io::Result<Acceptor> {
+    pub(super) fn new(sockets: Vec<std::net::TcpListener>) -> io::Result<Acceptor> {
         sockets.into_iter().map(TcpListener::from_std).collect::<io::Result<_>>().map(Acceptor)
     }
 

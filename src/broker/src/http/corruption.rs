@@ -5,7 +5,7 @@ use ottla_storage::log::LostOffsets;
 use std::sync::Arc;
 
 #[derive(Debug)]
-pub struct CorruptReplica {
+pub(crate) struct CorruptReplica {
     pub topic: Arc<str>,
     pub index: i32,
     pub lost: LostOffsets,
@@ -15,7 +15,7 @@ pub struct CorruptReplica {
 }
 
 /// Returns the replicas sorted by topic and partition.
-pub fn corrupt_replicas(node: &Node) -> Vec<CorruptReplica> {
+pub(crate) fn corrupt_replicas(node: &Node) -> Vec<CorruptReplica> {
     let image = node.metadata.image_full();
     let mut corrupt = Vec::new();
     for replica in node.replicas.all() {

@@ -23,7 +23,7 @@ const AGE_MS_MAX: i64 = 3_600_000;
 /// The size limit of a broker's response. It allows for full observation tables with the longest possible names.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
-pub async fn list(node: &Arc<Node>, user: &User) -> HttpResult {
+pub(super) async fn list(node: &Arc<Node>, user: &User) -> HttpResult {
     let (nodes, unreached) = gather::<Observations>(node, Part::Observations).await?;
     let coverage = if unreached.is_empty() { Coverage::AllBrokers } else { Coverage::SomeBrokers };
     let since_ms = node.clock.now().wall_ms - AGE_MS_MAX;
@@ -41,14 +41,14 @@ pub async fn list(node: &Arc<Node>, user: &User) -> HttpResult {
     Ok(json!({ "more": all.len() - listed.len(), "diagnoses": listed, "unreached": unreached }))
 }
 
-pub async fn clients(node: &Arc<Node>, user: &User) -> HttpResult {
+pub(super) async fn clients(node: &Arc<Node>, user: &User) -> HttpResult {
     user.authorize(Operation::Describe, Resource::Cluster)?;
     let (nodes, unreached) = gather::<ClientConnections>(node, Part::Connections).await?;
     let clients = Vec::from_iter(nodes.iter().flat_map(|it| &it.listed));
     Ok(json!({ "clients": clients, "more": nodes.iter().map(|it| it.more).sum::<usize>(), "unreached": unreached }))
 }
 
-pub async fn rebalances(node: &Arc<Node>, user: &User, group: &str) -> HttpResult {
+pub(super) async fn rebalances(node: &Arc<Node>, user: &User, group: &str) -> HttpResult {
     user.authorize(Operation::Describe, Resource::Group(group))?;
     let (nodes, unreached) = gather::<Observations>(node, Part::Observations).await?;
     Ok(json!({ "rebalances": ottla_diagnostics::rebalances(&nodes, group), "unreached": unreached }))
@@ -65,7 +65,7 @@ fn may_read(user: &User, diagnosis: &Diagnosis) -> bool {
 }
 
 /// Returns the requested data of each broker that responded, and the ids of the other brokers.
-pub async fn gather<T: DeserializeOwned + Send + 'static>(
+pub(crate) async fn gather<T: DeserializeOwned + Send + 'static>(
     node: &Arc<Node>,
     part: Part,
 ) -> HttpResult<(Vec<T>, Vec<i32>)> {

@@ -25,7 +25,7 @@ const CHECKS_MAX: usize = 2;
 const NO_API: i16 = -1;
 
 #[derive(Debug)]
-pub struct Logins(Arc<Semaphore>);
+pub(crate) struct Logins(Arc<Semaphore>);
 
 impl Default for Logins {
     fn default() -> Logins {
@@ -34,7 +34,7 @@ impl Default for Logins {
 }
 
 #[derive(Clone, Debug)]
-pub struct User {
+pub(crate) struct User {
     node: Arc<Node>,
     caller: Caller,
     /// The header that the user logged in with, which controls pass on to the other nodes of a development cluster.
@@ -52,7 +52,7 @@ impl User {
     }
 
     /// Returns the user's name, or `None` if the request carried no credentials.
-    pub fn name(&self) -> Option<&str> {
+    pub(crate) fn name(&self) -> Option<&str> {
         self.authorization.as_ref().map(|_| self.caller.principal.name())
     }
 
@@ -61,7 +61,7 @@ impl User {
     }
 
     /// Checks a permission without logging a denial, for filtering lists.
-    pub fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
+    pub(crate) fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.is_allowed(operation, resource, Audit::Quiet)
     }
 
@@ -72,7 +72,7 @@ impl User {
         authorization.is_some_and(|all| all.with(|acls| acls.grants_by_name(principal, *address, operation, resource)))
     }
 
-    pub fn authorize(&self, operation: Operation, resource: Resource<'_>) -> HttpResult<()> {
+    pub(crate) fn authorize(&self, operation: Operation, resource: Resource<'_>) -> HttpResult<()> {
         if self.is_allowed(operation, resource, Audit::Rejection) {
             return Ok(());
         }
@@ -89,7 +89,7 @@ impl User {
 
 /// The part of the admin listener that a call is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Endpoint {
+pub(crate) enum Endpoint {
     /// The test controls, which need no login if every Kafka client is ANONYMOUS.
     Controls,
     /// The web UI, which always needs a login on a node with an authorizer.
@@ -118,11 +118,11 @@ fn with_passwords(guards: Vec<Option<Arc<Guard>>>) -> Vec<Arc<Guard>> {
 const NO_PASSWORDS: &str =
     "this node needs a login, and none of its listeners has PLAIN or SCRAM without a client certificate";
 
-pub const ONLY_KERBEROS: &str = "this node needs a login, and its listener has only GSSAPI, which is not \
+pub(crate) const ONLY_KERBEROS: &str = "this node needs a login, and its listener has only GSSAPI, which is not \
      supported over HTTP. Enable PLAIN, SCRAM or OAUTHBEARER too";
 
 /// Describes who has access, for the log at start-up.
-pub fn who_gets_in(node: &Node, address: SocketAddr, endpoint: Endpoint) -> String {
+pub(crate) fn who_gets_in(node: &Node, address: SocketAddr, endpoint: Endpoint) -> String {
     let guards = Vec::from_iter(node.security.of_broker(&node.config).into_values());
     match (needs_login(node, &guards, endpoint), address.ip().is_loopback()) {
         (false, true) => "all users of this machine".to_owned(),
@@ -135,7 +135,7 @@ pub fn who_gets_in(node: &Node, address: SocketAddr, endpoint: Endpoint) -> Stri
 
 impl Logins {
     /// Authenticates a call at the admin listener, which takes the passwords of all listeners.
-    pub async fn user(
+    pub(crate) async fn user(
         &self,
         node: &Arc<Node>,
         headers: &HeaderMap,
@@ -171,7 +171,7 @@ impl Logins {
     }
 
     /// Authenticates a call at a port with the TLS and logins of `guard`. `certified` is the client certificate's user.
-    pub async fn user_at(
+    pub(crate) async fn user_at(
         &self,
         node: &Arc<Node>,
         guard: Arc<Guard>,

@@ -45,11 +45,11 @@ impl Rejection {
         Rejection::new(StatusCode::METHOD_NOT_ALLOWED, format!("the method is not allowed here; allowed: {allowed}"))
     }
 
-    pub fn conflict(text: impl Into<String>) -> Rejection {
+    pub(crate) fn conflict(text: impl Into<String>) -> Rejection {
         Rejection::new(StatusCode::CONFLICT, text)
     }
 
-    pub fn unavailable(text: impl Into<String>) -> Rejection {
+    pub(crate) fn unavailable(text: impl Into<String>) -> Rejection {
         Rejection::new(StatusCode::SERVICE_UNAVAILABLE, text)
     }
 
@@ -62,7 +62,7 @@ impl Rejection {
     }
 }
 
-pub fn response(status: StatusCode, body: Bytes, headers: &[(HeaderName, &'static str)]) -> Response {
+pub(super) fn response(status: StatusCode, body: Bytes, headers: &[(HeaderName, &'static str)]) -> Response {
     let mut response = Response::new(Full::new(body));
     *response.status_mut() = status;
     response.headers_mut().extend(headers.iter().map(|(name, value)| (name.clone(), HeaderValue::from_static(value))));
@@ -79,7 +79,7 @@ pub fn json(status: StatusCode, body: Bytes) -> Response {
     for_browser(status, "application/json", body)
 }
 
-pub fn for_browser(status: StatusCode, kind: &'static str, body: Bytes) -> Response {
+pub(crate) fn for_browser(status: StatusCode, kind: &'static str, body: Bytes) -> Response {
     let headers = [
         (header::CONTENT_TYPE, kind),
         (header::CACHE_CONTROL, "no-store"),
@@ -90,7 +90,7 @@ pub fn for_browser(status: StatusCode, kind: &'static str, body: Bytes) -> Respo
 }
 
 /// Ties a permit to a body, so that it is released only when the body is written or dropped.
-pub fn with_slot<B: AsRef<[u8]> + Send + 'static>(body: B, slot: Option<OwnedSemaphorePermit>) -> Bytes {
+pub(crate) fn with_slot<B: AsRef<[u8]> + Send + 'static>(body: B, slot: Option<OwnedSemaphorePermit>) -> Bytes {
     struct Owner<B> {
         body: B,
         _slot: Option<OwnedSemaphorePermit>,
@@ -104,7 +104,7 @@ pub fn with_slot<B: AsRef<[u8]> + Send + 'static>(body: B, slot: Option<OwnedSem
 }
 
 /// Reads at most `bytes_max` bytes. Chunks are copied on arrival, because retaining a one-byte chunk costs 40 bytes.
-pub async fn read_body(body: &mut Incoming, bytes_max: usize) -> HttpResult<Vec<u8>> {
+pub(crate) async fn read_body(body: &mut Incoming, bytes_max: usize) -> HttpResult<Vec<u8>> {
     let mut bytes = Vec::new();
     while body.size_hint().lower().saturating_add(bytes.len() as u64) <= bytes_max as u64 {
         let Some(frame) = body.frame().await else { return Ok(bytes) };
@@ -115,7 +115,7 @@ pub async fn read_body(body: &mut Incoming, bytes_max: usize) -> HttpResult<Vec<
 }
 
 /// Reads a JSON body. The content type is ignored, because `curl -d` declares form data. An empty body counts as `{}`.
-pub async fn read_json(mut body: Incoming) -> HttpResult {
+pub(crate) async fn read_json(mut body: Incoming) -> HttpResult {
     let bytes = read_body(&mut body, BODY_BYTES_MAX).await?;
     let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).trim_ascii();
     if values_in(text) > BODY_VALUES_MAX {

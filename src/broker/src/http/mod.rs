@@ -23,7 +23,7 @@
 
 mod activity;
 pub mod admin;
-pub mod agent;
+pub(crate) mod agent;
 mod binding;
 mod controls;
 mod corruption;
@@ -31,7 +31,7 @@ mod diagnoses;
 mod fault_names;
 mod fields;
 pub mod guard;
-pub mod login;
+pub(crate) mod login;
 mod message;
 mod metrics;
 mod new_record;
@@ -48,6 +48,8 @@ use fields::Fields;
 use login::User;
 
 pub use binding::{BindError, Bound, bind};
-pub use controls::{FIRST_SETTINGS_FILE, note_first_settings};
-pub use message::{HttpResult, Rejection, Response, for_browser, json, read_body, read_json, text, with_slot};
+pub use controls::FIRST_SETTINGS_FILE;
+pub(crate) use controls::note_first_settings;
+pub use message::{HttpResult, Rejection, Response, json, text};
+pub(crate) use message::{for_browser, read_body, read_json, with_slot};
 pub use origins::{InvalidOrigin, ORIGINS_VARIABLE};

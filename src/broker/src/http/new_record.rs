@@ -21,14 +21,14 @@ use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-pub const FIELDS: [&str; 9] =
+pub(crate) const FIELDS: [&str; 9] =
     ["topic", "partition", "key", "value", "headers", "key_format", "value_format", "key_schema", "value_schema"];
-pub const PRODUCE_VERSION: i16 = 9;
+pub(crate) const PRODUCE_VERSION: i16 = 9;
 
 const FORMATS: [&str; 5] = ["text", "base64", "schema", "string", "json"];
 
 #[derive(Debug)]
-pub struct NewRecord {
+pub(crate) struct NewRecord {
     pub partition: i32,
     pub leader: i32,
     pub request: ProduceRequest,
@@ -37,12 +37,12 @@ pub struct NewRecord {
 impl NewRecord {
     /// Builds the record that `fields` describe. Precondition: the user is authorized to learn whether the topic
     /// exists.
-    pub async fn of(node: &Arc<Node>, fields: &Fields) -> HttpResult<NewRecord> {
+    pub(crate) async fn of(node: &Arc<Node>, fields: &Fields) -> HttpResult<NewRecord> {
         NewRecord::of_producer(node, fields, None).await
     }
 
     /// With a `producer_id`, the record is the first of that idempotent producer, so its request can be repeated.
-    pub async fn of_producer(node: &Arc<Node>, fields: &Fields, producer_id: Option<i64>) -> HttpResult<NewRecord> {
+    pub(crate) async fn of_producer(node: &Arc<Node>, fields: &Fields, producer_id: Option<i64>) -> HttpResult<NewRecord> {
         let name = fields.required_name("topic")?;
         let mut headers = headers(fields)?;
         if is_internal_topic(name) {
@@ -81,7 +81,7 @@ impl NewRecord {
 }
 
 /// Returns the offset of the record.
-pub fn offset_in(response: &ProduceResponse) -> Result<i64, ApiError> {
+pub(crate) fn offset_in(response: &ProduceResponse) -> Result<i64, ApiError> {
     let reply = response.responses.iter().flat_map(|topic| &topic.partition_responses).next();
     let reply = reply.ok_or(ApiError::bare(KafkaError::UnknownServerError))?;
     let record_error = reply.record_errors.iter().find_map(|it| it.batch_index_error_message.as_ref());
@@ -94,13 +94,13 @@ pub fn offset_in(response: &ProduceResponse) -> Result<i64, ApiError> {
 
 type Headers<'a> = Vec<(&'a str, Option<Vec<u8>>)>;
 
-pub fn headers(fields: &Fields) -> HttpResult<Headers<'_>> {
+pub(super) fn headers(fields: &Fields) -> HttpResult<Headers<'_>> {
     let allowed = "[[name, value], …], where a value is a string, null or {\"base64\": string}";
     Ok(fields.read("headers", parse_headers, allowed)?.unwrap_or_default())
 }
 
 /// Returns the bytes of `field`, which is `key` or `value`.
-pub async fn serialize(
+pub(crate) async fn serialize(
     node: &Arc<Node>,
     topic: &str,
     field: &str,

@@ -22,20 +22,20 @@ pub struct InvalidOrigin {
 
 /// A scheme, host and port (RFC 6454). Different spellings of one origin compare equal.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Origin {
+pub(crate) struct Origin {
     is_https: bool,
     pub host: String,
     port: u16,
 }
 
 impl Origin {
-    pub fn parse_list(list: &str) -> Result<Vec<Origin>, InvalidOrigin> {
+    pub(crate) fn parse_list(list: &str) -> Result<Vec<Origin>, InvalidOrigin> {
         let entries = list.split(',').map(str::trim).filter(|entry| !entry.is_empty());
         entries.map(|entry| Origin::parse(entry).ok_or_else(|| InvalidOrigin { entry: entry.to_owned() })).collect()
     }
 
     /// Parses an origin. A trailing slash is accepted, because a URL copied from a browser has one.
-    pub fn parse(text: &str) -> Option<Origin> {
+    pub(crate) fn parse(text: &str) -> Option<Origin> {
         let text = text.strip_suffix('/').unwrap_or(text).to_ascii_lowercase();
         let (is_https, default_port, rest) = match text.split_once("://")? {
             ("http", rest) => (false, 80, rest),
@@ -55,7 +55,7 @@ impl Origin {
 /// Returns the response to a CORS preflight request, or `None` for any other request.
 ///
 /// Precondition: the origin is trusted. A preflight carries no credentials, so it must not reach authentication.
-pub fn preflight<B>(request: &Request<B>) -> Option<Response> {
+pub(super) fn preflight<B>(request: &Request<B>) -> Option<Response> {
     if request.method() != Method::OPTIONS || !request.headers().contains_key(header::ACCESS_CONTROL_REQUEST_METHOD) {
         return None;
     }
@@ -71,7 +71,7 @@ pub fn preflight<B>(request: &Request<B>) -> Option<Response> {
 }
 
 /// Lets the page of a `trusted` origin read a response, and keeps caches from serving it to another origin.
-pub fn add_cors_headers(headers: &mut HeaderMap, trusted: Option<HeaderValue>) {
+pub(crate) fn add_cors_headers(headers: &mut HeaderMap, trusted: Option<HeaderValue>) {
     headers.append(header::VARY, HeaderValue::from_static("Origin"));
     if let Some(origin) = trusted {
         headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);

@@ -11,10 +11,10 @@ use std::sync::atomic::Ordering;
 
 /// An alias of `/ready`, for health checks written for Redpanda.
 const REDPANDA_READY: &str = "/v1/status/ready";
-pub const PATHS: [&str; 4] = ["/health", "/ready", "/in-sync", REDPANDA_READY];
+pub(crate) const PATHS: [&str; 4] = ["/health", "/ready", "/in-sync", REDPANDA_READY];
 
 /// Returns the status and the text for one of [`PATHS`].
-pub fn respond(node: &Node, path: &str, reader: &Reader) -> (StatusCode, String) {
+pub(super) fn respond(node: &Node, path: &str, reader: &Reader) -> (StatusCode, String) {
     let (why_not, yes) = match path {
         "/ready" => (why_not_ready(node), "ready"),
         REDPANDA_READY => (why_not_ready(node), r#"{"status":"ready"}"#),
@@ -27,7 +27,7 @@ pub fn respond(node: &Node, path: &str, reader: &Reader) -> (StatusCode, String)
     }
 }
 
-pub fn why_not_ready(node: &Node) -> Option<String> {
+pub(crate) fn why_not_ready(node: &Node) -> Option<String> {
     let with_cause = |state: &str| match node.controller.why_out_of_reach() {
         Some(cause) => format!("{state}: {cause}"),
         None => state.to_owned(),

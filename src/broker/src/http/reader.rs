@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 #[derive(Clone, Debug)]
-pub enum Reader {
+pub(super) enum Reader {
     /// The node is open, or the request has the scrapers' token.
     Unrestricted,
     /// Sees what the user would see as a Kafka client.
@@ -26,7 +26,7 @@ pub enum Reader {
 
 impl Reader {
     /// Returns the reader of a request without credentials.
-    pub fn anonymous(node: &Arc<Node>, peer: SocketAddr) -> Reader {
+    pub(super) fn anonymous(node: &Arc<Node>, peer: SocketAddr) -> Reader {
         match (admits_anonymous(node), &node.security.authorization) {
             (true, None) => Reader::Unrestricted,
             (true, Some(_)) => Reader::User(User::anonymous(node, peer)),
@@ -35,7 +35,7 @@ impl Reader {
     }
 
     /// Authenticates a scrape. Fails only for wrong credentials.
-    pub async fn of_scrape(
+    pub(crate) async fn of_scrape(
         node: &Arc<Node>,
         logins: &Logins,
         headers: &HeaderMap,
@@ -60,7 +60,7 @@ impl Reader {
         }
     }
 
-    pub fn may_describe(&self, resource: Resource<'_>) -> bool {
+    pub(crate) fn may_describe(&self, resource: Resource<'_>) -> bool {
         match self {
             Reader::Unrestricted => true,
             Reader::User(user) => user.may(Operation::Describe, resource),

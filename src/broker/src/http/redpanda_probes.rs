@@ -11,11 +11,11 @@ use ottla_server::node::Node;
 use serde_json::{Value, json};
 
 const BROKERS: &str = "/v1/brokers";
-pub const PATHS: [&str; 2] = [BROKERS, "/v1/cluster/health_overview"];
+pub(crate) const PATHS: [&str; 2] = [BROKERS, "/v1/cluster/health_overview"];
 const LISTED_PARTITIONS_MAX: usize = 128;
 
 /// Returns the response for one of [`PATHS`].
-pub fn respond(node: &Node, path: &str, reader: &Reader) -> Response {
+pub(super) fn respond(node: &Node, path: &str, reader: &Reader) -> Response {
     if let Some(why) = probes::why_not_ready(node) {
         return http::text(StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n"));
     }

@@ -12,19 +12,19 @@ use serde_json::Value;
 use std::sync::Arc;
 
 /// The fields that choose a schema. Without `id` and `subject` it is the latest of `TOPIC-key` or `TOPIC-value`.
-pub const CHOICE: [&str; 3] = ["id", "subject", "message"];
+pub(crate) const CHOICE: [&str; 3] = ["id", "subject", "message"];
 /// An encoded record is copied into its wire format, its batch and its request.
 const COPIES: usize = 4;
 
 /// What happens to a time that has more digits than its Avro type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Times {
+pub(super) enum Times {
     Exact,
     Truncated,
 }
 
 #[derive(Debug)]
-pub struct Schema {
+pub(super) struct Schema {
     pub id: i32,
     /// The subject and its version, unless the schema was chosen by its id.
     pub version: Option<(String, i64)>,
@@ -34,7 +34,7 @@ pub struct Schema {
 
 /// Looks up the schema for `field`, which is `key` or `value`. Returns `None` if `choice` names no schema and the topic
 /// has no subject for the field.
-pub async fn find(node: &Arc<Node>, topic: &str, field: &str, choice: &Fields) -> HttpResult<Option<Schema>> {
+pub(super) async fn find(node: &Arc<Node>, topic: &str, field: &str, choice: &Fields) -> HttpResult<Option<Schema>> {
     let own = format!("{topic}-{field}");
     let named = choice.name("subject")?;
     let (id, subject, version) = match choice.index("id")? {
@@ -55,7 +55,7 @@ pub async fn find(node: &Arc<Node>, topic: &str, field: &str, choice: &Fields) -
     Ok(Some(Schema { id, version: version.map(|version| (subject, version)), response: Arc::new(response) }))
 }
 
-pub fn escaped(name: &str) -> String {
+pub(super) fn escaped(name: &str) -> String {
     utf8_percent_encode(name, NON_ALPHANUMERIC).to_string()
 }
 
@@ -70,7 +70,7 @@ async fn get(node: &Arc<Node>, target: String) -> HttpResult {
 impl Schema {
     /// Runs `work` on the parsed schema, off the data runtime. Its error becomes a 400 response, and missing
     /// memory a 503.
-    pub async fn with<T: Send + 'static>(
+    pub(super) async fn with<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Parsed) -> Result<T, Invalid> + Send + 'static,
     ) -> HttpResult<T> {
@@ -84,7 +84,7 @@ impl Schema {
 
     /// Encodes `json` in the wire format, or returns `None` for an Avro null. `message` selects the Protobuf message
     /// type, and defaults to the first.
-    pub async fn encode(&self, message: Option<&str>, json: &str, times: Times) -> HttpResult<Option<Vec<u8>>> {
+    pub(super) async fn encode(&self, message: Option<&str>, json: &str, times: Times) -> HttpResult<Option<Vec<u8>>> {
         let (message, json) = (message.map(str::to_owned), json.to_owned());
         let id = self.id.to_be_bytes();
         let encode = move |parsed: &Parsed| {

@@ -106,7 +106,7 @@ async fn in_background(node: Arc<Node>, seed: Arc<Seed>) {
 ///
 /// One node calls this for the cluster, while client requests are blocked. The declared topics must already be empty or
 /// deleted on every node, and those with fixed offsets must be deleted.
-pub async fn after_reset(node: &Arc<Node>) -> Result<(), Failure> {
+pub(crate) async fn after_reset(node: &Arc<Node>) -> Result<(), Failure> {
     let Some(seed) = node.testing.seeding.kept() else { return Ok(()) };
     let declared = &seed.declared;
     let image = node.metadata.image_full();

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 /// The id and version that a registry has assigned to a schema.
 #[derive(Clone, Debug)]
-pub struct Registered {
+pub(super) struct Registered {
     pub subject: String,
     pub id: i32,
     pub version: i32,
@@ -18,20 +18,20 @@ pub struct Registered {
 
 impl Registered {
     /// Reads the reply to a registration or a look-up.
-    pub fn of(schema: &Schema, reply: &Reply) -> Option<Registered> {
+    pub(super) fn of(schema: &Schema, reply: &Reply) -> Option<Registered> {
         let response = reply.json();
         let number = |field: &str| i32::try_from(response[field].as_i64()?).ok();
         Some(Registered { subject: schema.subject.clone(), id: number("id")?, version: number("version")? })
     }
 
     /// Builds the request for the schema and its transitive references.
-    pub fn read(&self) -> Call {
+    pub(super) fn read(&self) -> Call {
         Call::get(format!("/schemas/ids/{}?subject={}&withReferenced=true", self.id, encoded(&self.subject)))
     }
 }
 
 #[derive(Clone, Copy, Debug)]
-pub enum Purpose {
+pub(crate) enum Purpose {
     LookUp,
     CheckCompatibility,
     Register,
@@ -39,7 +39,7 @@ pub enum Purpose {
 
 /// Builds a request that carries the schema. `earlier` holds the schemas that are declared before it. Returns `None` if
 /// a referenced schema is not registered.
-pub fn submit(purpose: Purpose, schema: &Schema, normalizes: bool, earlier: &[Option<Registered>]) -> Option<Call> {
+pub(crate) fn submit(purpose: Purpose, schema: &Schema, normalizes: bool, earlier: &[Option<Registered>]) -> Option<Call> {
     let references = schema.references.iter().map(|(name, index)| {
         let target = earlier.get(*index)?.as_ref()?;
         Some(json!({ "name": name, "subject": target.subject, "version": target.version }))
@@ -72,30 +72,30 @@ pub fn submit(purpose: Purpose, schema: &Schema, normalizes: bool, earlier: &[Op
 }
 
 /// Builds the request that sets the subject's compatibility level, or returns `None` if none is declared.
-pub fn set_compatibility(schema: &Schema) -> Option<Call> {
+pub(crate) fn set_compatibility(schema: &Schema) -> Option<Call> {
     Some(set_level(&schema.subject, schema.compatibility.as_ref()?))
 }
 
-pub fn set_level(subject: &str, level: &str) -> Call {
+pub(crate) fn set_level(subject: &str, level: &str) -> Call {
     let body = json!({ "compatibility": level });
     Call { method: "PUT".to_owned(), body: body.to_string().into(), ..read_settings(subject) }
 }
 
-pub fn read_settings(subject: &str) -> Call {
+pub(crate) fn read_settings(subject: &str) -> Call {
     Call::get(format!("/config/{}", encoded(subject)))
 }
 
-pub fn delete_settings(subject: &str) -> Call {
+pub(crate) fn delete_settings(subject: &str) -> Call {
     Call { method: "DELETE".to_owned(), ..read_settings(subject) }
 }
 
-pub fn read_latest(subject: &str) -> Call {
+pub(crate) fn read_latest(subject: &str) -> Call {
     Call::get(format!("/subjects/{}/versions/latest", encoded(subject)))
 }
 
 /// Performs a dry run: sets the compatibility level and registers the schema in an in-memory registry. The error is the
 /// registry's rejection.
-pub fn rehearse(
+pub(crate) fn rehearse(
     registry: &mut Registry,
     schema: &Schema,
     normalizes: bool,
@@ -113,7 +113,7 @@ pub fn rehearse(
 }
 
 /// Converts an error response of the registry.
-pub fn rejection(schema: &Schema, reply: &Reply, assumed_type: Option<&'static str>) -> LoadError {
+pub(super) fn rejection(schema: &Schema, reply: &Reply, assumed_type: Option<&'static str>) -> LoadError {
     let reason = reply.json()["message"].as_str().unwrap_or("the registry gave no reason").to_owned();
     LoadError::at(&schema.place, SchemaError::Rejected { subject: schema.subject.clone(), reason, assumed_type })
 }

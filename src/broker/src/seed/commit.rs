@@ -22,7 +22,7 @@ const OFFSETS_PER_REQUEST: usize = 100;
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(50);
 const MEMBERS_INTERVAL: Duration = Duration::from_millis(100);
 
-pub async fn commit(node: &Arc<Node>, topic: &Topic) -> Result<(), Failure> {
+pub(super) async fn commit(node: &Arc<Node>, topic: &Topic) -> Result<(), Failure> {
     let Topic { name, place, .. } = topic;
     for (group, offsets) in &topic.groups {
         let what = format!("{place}: the offsets of the group {group:?} in {name} cannot be committed");

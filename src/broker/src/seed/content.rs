@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// Returns an empty spool. With a read-only root file system, only the volumes of the log directories are writable.
-pub fn new_spool(config: &BrokerConfig) -> Arc<Spool> {
+pub(crate) fn new_spool(config: &BrokerConfig) -> Arc<Spool> {
     // A log directory is not created before the seed is known to be valid.
     let existing = |dir: &String| std::path::absolute(dir).ok()?.ancestors().find(|it| it.is_dir()).map(Path::to_owned);
     Spool::new(std::iter::once(std::env::temp_dir()).chain(config.log_dirs.iter().filter_map(existing)).collect())
@@ -20,7 +20,7 @@ pub fn new_spool(config: &BrokerConfig) -> Arc<Spool> {
 /// `checksum` covers everything that determines the partitions and offsets of the records, so that an incomplete topic
 /// is never resumed from a different version of the seed. Both checksums are stored, so they must not change.
 #[derive(Debug)]
-pub struct Collector {
+pub(super) struct Collector {
     blocks: BlockWriter,
     checksum: u32,
     hashed_bytes: usize,
@@ -33,7 +33,7 @@ pub struct Collector {
 }
 
 impl Collector {
-    pub fn new(spool: &Arc<Spool>) -> Collector {
+    pub(super) fn new(spool: &Arc<Spool>) -> Collector {
         Collector {
             blocks: BlockWriter::new(Arc::clone(spool)),
             checksum: 0,
@@ -45,7 +45,7 @@ impl Collector {
         }
     }
 
-    pub fn push(&mut self, record: &Entry<'_>) {
+    pub(super) fn push(&mut self, record: &Entry<'_>) {
         self.blocks.push(record);
         if let Some(offset) = record.offset {
             self.hash(&offset.to_be_bytes());
@@ -80,7 +80,7 @@ impl Collector {
     }
 
     /// `topic` must already have its kept offsets.
-    pub fn finish(self, topic: &Topic) -> Content {
+    pub(super) fn finish(self, topic: &Topic) -> Content {
         let logs = topic.kept_offsets.as_ref().map(|logs| format!("{logs:?}")).unwrap_or_default();
         let settings = format!("{:?} {:?}{logs}", topic.partitions, Vec::from_iter(&topic.config));
         let checksum = crc32c::crc32c_combine(crc32c::crc32c(settings.as_bytes()), self.checksum, self.hashed_bytes);

@@ -35,7 +35,7 @@ const GUESSES_MIN: usize = 8;
 const GUESSES_MAX: usize = 1000;
 
 /// Returns the error for a topic with these differences.
-pub fn rejection(Topic { name, place, .. }: &Topic, differences: &[String]) -> Failure {
+pub(super) fn rejection(Topic { name, place, .. }: &Topic, differences: &[String]) -> Failure {
     Failure::Rejected(format!(
         "{place}: the topic {name} exists already, and differs from its declaration: {}. To apply the declaration, use \
          an empty data directory or --ephemeral, or start without it and delete the topic, which loses all its \
@@ -46,7 +46,7 @@ pub fn rejection(Topic { name, place, .. }: &Topic, differences: &[String]) -> F
 
 /// Lists the partition count, replication factor and settings that are declared otherwise than in `noted`, and that
 /// the topic does not have.
-pub fn of_settings(
+pub(crate) fn of_settings(
     node: &Node,
     image: &MetadataImage,
     seed: &Seed,
@@ -78,7 +78,7 @@ pub fn of_settings(
 }
 
 /// Lists what is written only into a new topic, and has changed since.
-pub fn of_contents(declared: &TopicNote, noted: &TopicNote) -> Vec<String> {
+pub(crate) fn of_contents(declared: &TopicNote, noted: &TopicNote) -> Vec<String> {
     let changes = [
         (declared.records != noted.records, "it was seeded with other records"),
         (declared.schemas != noted.schemas, "it was seeded with other schemas"),
@@ -89,7 +89,7 @@ pub fn of_contents(declared: &TopicNote, noted: &TopicNote) -> Vec<String> {
 
 /// Compares the declared records with the topic's. Records that have been deleted, or were appended by clients, are no
 /// difference. Neither are added partitions, although the records were spread over the original ones.
-pub async fn of_records(writer: Writer<'_>, declared: &Topic, topic: &TopicImage) -> Result<Option<String>, Failure> {
+pub(super) async fn of_records(writer: Writer<'_>, declared: &Topic, topic: &TopicImage) -> Result<Option<String>, Failure> {
     let count = topic.partition_count();
     let wanted = count.min(declared.partitions.unwrap_or(writer.node.config.topics.num_partitions) as usize);
     // Records with fixed offsets name their partitions.

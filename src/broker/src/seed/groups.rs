@@ -8,7 +8,7 @@ use ottla_server::testing::state::seeds::{CommittedOffset, Topic};
 /// The limit of a string in the records of the offsets topic.
 const NAME_BYTES_MAX: usize = i16::MAX as usize;
 
-pub fn add(value: &Value, topics: &mut [Topic], config: &BrokerConfig) -> Result<(), LoadError> {
+pub(super) fn add(value: &Value, topics: &mut [Topic], config: &BrokerConfig) -> Result<(), LoadError> {
     let fields = value.fields("a group", &["name", "offsets"])?;
     let name = fields.required("name")?;
     let group = name.text("name")?;

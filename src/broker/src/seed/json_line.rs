@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 /// Parses a line. The top-level fields that are named in `ignored` are left out, and may contain any JSON.
-pub fn parse(line: &str, place: &Place, ignored: &[&str]) -> Result<Value, LoadError> {
+pub(super) fn parse(line: &str, place: &Place, ignored: &[&str]) -> Result<Value, LoadError> {
     yaml::check_json(line, place)?;
     Reader { line, position: 0, place, ignored }.value(0)
 }

@@ -36,7 +36,7 @@ mod truncation;
 mod write;
 mod yaml;
 
-pub use apply::after_reset;
+pub(crate) use apply::after_reset;
 pub(crate) use apply::at_startup;
 pub use failure::Failure;
 pub use load::{SEPARATOR_VARIABLE, Sources, TOPICS_VARIABLE, VARIABLE, enables_registry, load, registry_port};

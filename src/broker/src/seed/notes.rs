@@ -23,7 +23,7 @@ const CONTROLLER_TIMEOUT_MS: i32 = 10_000;
 
 /// The declaration of a topic. It does not depend on the time, or on the paths and the layout of the seed's files.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TopicNote {
+pub(crate) struct TopicNote {
     pub partitions: Option<i32>,
     pub replicas: Option<i16>,
     pub config: TopicOverrides,
@@ -43,17 +43,17 @@ struct IdentifiedNote {
 
 impl TopicNote {
     /// Returns the note of the topic that has this name now.
-    pub fn stored(image: &MetadataImage, name: &str) -> Option<TopicNote> {
+    pub(crate) fn stored(image: &MetadataImage, name: &str) -> Option<TopicNote> {
         let note = IdentifiedNote::stored(image, name)?;
         (note.id == uuid_to_text(image.topic(name)?.id)).then_some(note.declaration)
     }
 
-    pub fn into_note(self, topic: &TopicImage) -> Note {
+    pub(crate) fn into_note(self, topic: &TopicImage) -> Note {
         IdentifiedNote { id: uuid_to_text(topic.id), declaration: self }.to_note(&topic.name)
     }
 
     /// `schema_checksums` is the result of [`schema_checksums`].
-    pub fn of(seed: &Seed, topic: &Topic, schema_checksums: &[u32]) -> TopicNote {
+    pub(crate) fn of(seed: &Seed, topic: &Topic, schema_checksums: &[u32]) -> TopicNote {
         let content = seed.contents.get(&topic.name);
         let schemas = content.into_iter().flat_map(|content| &content.schemas);
         let mut schemas = Vec::from_iter(schemas.filter_map(|index| schema_checksums.get(*index).copied()));
@@ -74,14 +74,14 @@ impl TopicNote {
 
 /// The parts of a subject's declaration that registering its missing schemas does not apply.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SubjectNote {
+pub(crate) struct SubjectNote {
     pub compatibility: Option<String>,
     /// The checksum of the last schema that is not deleted.
     pub latest: Option<u32>,
 }
 
 /// A declaration that is stored under the name of its topic or subject.
-pub trait Noted: Serialize + DeserializeOwned {
+pub(crate) trait Noted: Serialize + DeserializeOwned {
     const PREFIX: &str;
 
     fn stored(image: &MetadataImage, name: &str) -> Option<Self> {
@@ -106,7 +106,7 @@ impl Noted for SubjectNote {
 }
 
 /// Returns a checksum for each declared schema, which covers its references.
-pub fn schema_checksums(seed: &Seed) -> Vec<u32> {
+pub(crate) fn schema_checksums(seed: &Seed) -> Vec<u32> {
     let mut all = Vec::<u32>::new();
     for (index, schema) in seed.declared.schemas.iter().enumerate() {
         let references = Value::from_iter(schema.references.iter().map(|(name, at)| json!([name, all.get(*at)])));
@@ -130,7 +130,7 @@ fn checksum(value: &Value) -> u32 {
 
 /// Makes the notes follow the topics that a reset has recreated from `before` or from a snapshot. Their ids do not show
 /// this: a restored topic may have a new id, and a client's next topic may get the id of one that the reset has deleted.
-pub async fn carry_notes(node: &Node, before: &MetadataImage, snapshot: Option<&MetadataImage>) -> Result<(), Failure> {
+pub(crate) async fn carry_notes(node: &Node, before: &MetadataImage, snapshot: Option<&MetadataImage>) -> Result<(), Failure> {
     let image = node.metadata.image_full();
     let notes = std::iter::once(&*image).chain(snapshot).flat_map(|it| it.notes(NoteKind::Topic));
     let names = BTreeSet::from_iter(notes.filter_map(|(name, _)| name.strip_prefix(IdentifiedNote::PREFIX)));
@@ -148,7 +148,7 @@ pub async fn carry_notes(node: &Node, before: &MetadataImage, snapshot: Option<&
 }
 
 /// Writes the notes, and returns when this node has applied them.
-pub async fn store(node: &Node, notes: Vec<Note>) -> Result<(), Failure> {
+pub(super) async fn store(node: &Node, notes: Vec<Note>) -> Result<(), Failure> {
     if node.controller.is_kafka() {
         return Ok(());
     }

@@ -10,7 +10,7 @@ use std::ops::Range;
 const SPAN_MAX: i64 = 1 << 40;
 
 #[derive(Debug, Default)]
-pub struct KeptOffsets(BTreeMap<i32, Bounds>);
+pub(super) struct KeptOffsets(BTreeMap<i32, Bounds>);
 
 #[derive(Debug, Default)]
 struct Bounds {
@@ -30,7 +30,7 @@ impl Bounds {
 
 impl KeptOffsets {
     /// Reads a topic's fields `keep_offsets` and `offsets`. Returns `None` if the topic does not keep its offsets.
-    pub fn of(topic: Fields<'_>, partitions: i32) -> Result<Option<KeptOffsets>, LoadError> {
+    pub(super) fn of(topic: Fields<'_>, partitions: i32) -> Result<Option<KeptOffsets>, LoadError> {
         if !topic.flag("keep_offsets")? {
             return topic.reject(&["offsets"], "`keep_offsets: true`").map(|()| None);
         }
@@ -48,7 +48,7 @@ impl KeptOffsets {
     }
 
     /// Reads the offset of the next record.
-    pub fn add(&mut self, record: Fields<'_>, partition: Option<i32>) -> Result<i64, LoadError> {
+    pub(super) fn add(&mut self, record: Fields<'_>, partition: Option<i32>) -> Result<i64, LoadError> {
         let Some((partition, value)) = partition.zip(record.get("offset")) else {
             let needed = "the fields partition and offset in every record";
             return Err(record.place.error(FieldError::Needs { name: "keep_offsets", needed }));
@@ -62,7 +62,7 @@ impl KeptOffsets {
     }
 
     /// Records the offset of the next record, or returns false if it is not allowed.
-    pub fn accept(&mut self, partition: i32, offset: i64) -> bool {
+    pub(super) fn accept(&mut self, partition: i32, offset: i64) -> bool {
         let bounds = self.0.entry(partition).or_default();
         let is_allowed = bounds.allowed().contains(&offset);
         if is_allowed {
@@ -73,7 +73,7 @@ impl KeptOffsets {
     }
 
     /// Returns the log start and end offsets of the partitions that do not end at 0.
-    pub fn into_ranges(self) -> BTreeMap<i32, Range<i64>> {
+    pub(crate) fn into_ranges(self) -> BTreeMap<i32, Range<i64>> {
         let range = |(partition, bounds): (i32, Bounds)| {
             let end = bounds.declared_end.or(bounds.last_record.map(|last| last + 1)).or(bounds.start)?;
             (end > 0).then_some((partition, bounds.start.unwrap_or(end)..end))

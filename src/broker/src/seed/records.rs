@@ -48,7 +48,7 @@ const TIMESTAMP_FORMS: &str = "milliseconds since 1970, or a time with its zone,
 
 /// Collects the records of one topic.
 #[derive(Debug)]
-pub struct Records<'a> {
+pub(super) struct Records<'a> {
     pub settings: &'a TopicSettings,
     pub partitions: i32,
     pub kept_offsets: Option<KeptOffsets>,
@@ -65,7 +65,7 @@ struct Allowed(String);
 
 impl Records<'_> {
     /// Reads JSON Lines, or a list in JSON or YAML.
-    pub fn add_file(&mut self, mut reader: Reader<'_>) -> Result<(), LoadError> {
+    pub(crate) fn add_file(&mut self, mut reader: Reader<'_>) -> Result<(), LoadError> {
         let mut part = reader.first_part()?;
         if ["yaml", "yml"].contains(&&*part.extension) || part.text.trim_start().starts_with('[') {
             return yaml::for_each_item(&reader.complete(part)?, |record| self.add(record));
@@ -103,7 +103,7 @@ impl Records<'_> {
         self.add(&json_line::parse(line, place, &DECODED_FIELDS)?)
     }
 
-    pub fn add(&mut self, value: &Value) -> Result<(), LoadError> {
+    pub(super) fn add(&mut self, value: &Value) -> Result<(), LoadError> {
         let fields = value.fields("a record", &FIELDS)?;
         if fields.given("value").is_none() && fields.given("value_base64").is_none() {
             return Err(fields.place.error(RecordError::MissingValue));
@@ -203,7 +203,7 @@ impl Records<'_> {
 }
 
 /// An upper bound for the size of a batch with this record alone.
-pub fn bytes_at_most(record: &Entry<'_>) -> usize {
+pub(crate) fn bytes_at_most(record: &Entry<'_>) -> usize {
     let payloads = record.key.iter().chain(&record.value).map(|payload| PREFIX_BYTES + payload.bytes.len());
     let headers =
         record.headers.iter().map(|(key, value)| OVERHEAD_BYTES + key.len() + value.as_deref().map_or(0, <[u8]>::len));

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 /// Registers the missing schemas, and returns the ids of all schemas. Nothing is registered if the preliminary checks
 /// find that a schema would be rejected. `normalized` has the indexes of the schemas to normalize.
-pub async fn register(node: &Arc<Node>, schemas: &[Schema], normalized: &BTreeSet<usize>) -> Result<Vec<i32>, Failure> {
+pub(super) async fn register(node: &Arc<Node>, schemas: &[Schema], normalized: &BTreeSet<usize>) -> Result<Vec<i32>, Failure> {
     let mut registered = look_up(node, schemas, normalized).await?;
     if registered.iter().any(Option::is_none) {
         rehearse(node, schemas, normalized, registered.clone()).await?;
@@ -98,7 +98,7 @@ async fn rehearse(
     rehearsing.await.unwrap_or(Ok(()))
 }
 
-pub async fn ask(node: &Arc<Node>, schema: &Schema, call: &Call) -> Result<Reply, Failure> {
+pub(super) async fn ask(node: &Arc<Node>, schema: &Schema, call: &Call) -> Result<Reply, Failure> {
     let reply = respond_at_once(node, call).await;
     if reply.status >= 500 {
         Err(Failure::Unavailable(calls::rejection(schema, &reply, None).to_string()))
@@ -107,6 +107,6 @@ pub async fn ask(node: &Arc<Node>, schema: &Schema, call: &Call) -> Result<Reply
     }
 }
 
-pub fn rejected(schema: &Schema, reply: &Reply) -> Failure {
+pub(super) fn rejected(schema: &Schema, reply: &Reply) -> Failure {
     Failure::Rejected(calls::rejection(schema, reply, None).to_string())
 }

@@ -27,14 +27,14 @@ const CHUNK_BYTES: usize = 1 << 20;
 const RESPONSE_BYTES_MAX: usize = 1 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Filled {
+pub(crate) enum Filled {
     Completely,
     /// The topic is incomplete, because it may have records that are not from the seed.
     Partly,
 }
 
 /// Writes what the topic is missing. `now_ms` is the timestamp of records that declare none.
-pub async fn restore(writer: Writer<'_>, declared: &Topic, topic: &TopicImage, now_ms: i64) -> Result<Filled, Failure> {
+pub(crate) async fn restore(writer: Writer<'_>, declared: &Topic, topic: &TopicImage, now_ms: i64) -> Result<Filled, Failure> {
     let what = format!("{}: the records of {} cannot be written", declared.place, declared.name);
     let rejected = |error: io::Error| Failure::Rejected(format!("{what}: {error}"));
     let partitions = writer.by_partition(declared, topic).await.map_err(rejected)?;

@@ -34,7 +34,7 @@ const FIELDS: [&str; 13] = [
 const TYPES: [&str; 3] = ["AVRO", "PROTOBUF", "JSON"];
 
 #[derive(Debug)]
-pub struct Schemas {
+pub(super) struct Schemas {
     pub declared: Vec<Schema>,
     /// The indexes of the declared schemas with `normalize: true`.
     pub normalized: BTreeSet<usize>,
@@ -44,7 +44,7 @@ pub struct Schemas {
 
 /// The schema of a topic's keys, or of its values.
 #[derive(Debug)]
-pub struct Encoder {
+pub(super) struct Encoder {
     /// An index into [`Schemas::declared`].
     pub index: usize,
     pub subject: String,
@@ -53,13 +53,13 @@ pub struct Encoder {
 }
 
 impl Schemas {
-    pub fn new(default_level: CompatibilityLevel) -> Schemas {
+    pub(super) fn new(default_level: CompatibilityLevel) -> Schemas {
         let registry = Registry::new(RegistryConfig { default_level, ..RegistryConfig::default() });
         Schemas { declared: Vec::new(), normalized: BTreeSet::new(), registered: Vec::new(), registry }
     }
 
     /// Parses and validates a schema declaration. File names are relative to `dir`, the seed's directory.
-    pub fn add(&mut self, value: &Value, dir: &Path) -> Result<(), LoadError> {
+    pub(super) fn add(&mut self, value: &Value, dir: &Path) -> Result<(), LoadError> {
         let fields = value.fields("a schema", &FIELDS)?;
         let subject = fields.required("subject")?.text("subject")?.to_owned();
         let (text, extension) = match (fields.get("schema"), fields.get("file")) {
@@ -130,7 +130,7 @@ impl Schemas {
     }
 
     /// Returns the schema of a topic's `side`, which is `key` or `value`, if it has one.
-    pub fn encoder(&mut self, topic: &str, fields: Fields<'_>, side: &str) -> Result<Option<Encoder>, LoadError> {
+    pub(super) fn encoder(&mut self, topic: &str, fields: Fields<'_>, side: &str) -> Result<Option<Encoder>, LoadError> {
         if fields.flag("raw")? {
             let names = ["key_subject", "value_subject", "key_message", "value_message"];
             return fields.reject(&names, "a topic without `raw: true`").map(|()| None);
@@ -199,7 +199,7 @@ fn level(value: &Value) -> Result<String, LoadError> {
 
 impl Encoder {
     /// Returns the bytes after the schema id, or `None` for Avro's null.
-    pub fn encode(&self, json: &str) -> Result<Option<Vec<u8>>, Invalid> {
+    pub(super) fn encode(&self, json: &str) -> Result<Option<Vec<u8>>, Invalid> {
         self.parsed.encode_readable(self.message.as_deref(), json)
     }
 }

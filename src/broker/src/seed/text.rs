@@ -14,7 +14,7 @@ const READ_BYTES: usize = 128 << 10;
 
 /// A line of a file.
 #[derive(Clone, Debug)]
-pub struct Place {
+pub(super) struct Place {
     pub file: Rc<str>,
     pub line: usize,
 }
@@ -27,18 +27,18 @@ impl fmt::Display for Place {
 
 impl Place {
     /// Returns an error that names this line.
-    pub fn error(&self, cause: impl Into<Cause>) -> LoadError {
+    pub(super) fn error(&self, cause: impl Into<Cause>) -> LoadError {
         LoadError::at(self, cause)
     }
 
-    pub fn plus_lines(&self, lines: usize) -> Place {
+    pub(crate) fn plus_lines(&self, lines: usize) -> Place {
         Place { file: Rc::clone(&self.file), line: self.line + lines }
     }
 }
 
 /// A file, or consecutive lines of it.
 #[derive(Debug)]
-pub struct File {
+pub(super) struct File {
     /// The first line.
     pub start: Place,
     /// The file name extension, in lower case.
@@ -48,7 +48,7 @@ pub struct File {
 }
 
 /// Reads and decodes a file. `named_at` is the line of the seed that refers to it, or `None` for the seed itself.
-pub fn read(path: &Path, named_at: Option<&Place>) -> Result<File, LoadError> {
+pub(super) fn read(path: &Path, named_at: Option<&Place>) -> Result<File, LoadError> {
     let mut reader = Reader::open(path, named_at)?;
     let first = reader.first_part()?;
     reader.complete(first)
@@ -56,7 +56,7 @@ pub fn read(path: &Path, named_at: Option<&Place>) -> Result<File, LoadError> {
 
 /// Reads a file in parts that consist of complete lines. It never seeks, so the file may be a pipe.
 #[derive(Debug)]
-pub struct Reader<'a> {
+pub(super) struct Reader<'a> {
     path: &'a Path,
     named_at: Option<&'a Place>,
     /// `None` after the end of the file.
@@ -69,7 +69,7 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    pub fn open(path: &'a Path, named_at: Option<&'a Place>) -> Result<Reader<'a>, LoadError> {
+    pub(super) fn open(path: &'a Path, named_at: Option<&'a Place>) -> Result<Reader<'a>, LoadError> {
         let place = Place { file: path.display().to_string().into(), line: 1 };
         let mut reader =
             Reader { path, named_at, file: None, encoding: None, pending: Vec::new(), place, read_bytes: 0 };
@@ -78,7 +78,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the start of the file, including its first line that is not blank.
-    pub fn first_part(&mut self) -> Result<File, LoadError> {
+    pub(crate) fn first_part(&mut self) -> Result<File, LoadError> {
         let mut first = self.read_part()?;
         first.text.drain(..first.text.len() - first.text.trim_start_matches('\u{feff}').len());
         let mut blank_bytes = 0;
@@ -89,12 +89,12 @@ impl<'a> Reader<'a> {
         Ok(first)
     }
 
-    pub fn next_part(&mut self) -> Result<Option<File>, LoadError> {
+    pub(crate) fn next_part(&mut self) -> Result<Option<File>, LoadError> {
         self.file.is_some().then(|| self.read_part()).transpose()
     }
 
     /// Appends the rest of the file to its first part.
-    pub fn complete(mut self, mut first: File) -> Result<File, LoadError> {
+    pub(super) fn complete(mut self, mut first: File) -> Result<File, LoadError> {
         while self.file.is_some() {
             self.extend(&mut first)?;
         }

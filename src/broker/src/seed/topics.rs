@@ -13,7 +13,7 @@ use ottla_server::testing::state::seeds::Topic;
 pub const PARTITIONS_MAX: i32 = 9_000;
 const FORM: &str = "NAME[:PARTITIONS[:REPLICAS[:CLEANUP_POLICY]]]";
 
-pub const FIELDS: [&str; 14] = [
+pub(crate) const FIELDS: [&str; 14] = [
     "name",
     "partitions",
     "replicas",
@@ -31,7 +31,7 @@ pub const FIELDS: [&str; 14] = [
 ];
 
 /// Parses the syntax of `--topic`. An empty part takes its default.
-pub fn from_option(text: &str, place: String) -> Result<Topic, LoadError> {
+pub(crate) fn from_option(text: &str, place: String) -> Result<Topic, LoadError> {
     let mut parts = text.splitn(4, ':').map(str::trim);
     let mut next = || parts.next().filter(|part| !part.is_empty());
     let name = next().unwrap_or_default().to_owned();
@@ -65,7 +65,7 @@ fn policy(text: &str) -> Result<TopicOverrides, TopicError> {
 }
 
 /// Splits `KAFKA_CREATE_TOPICS` as a shell does whose `IFS` is `separators`.
-pub fn split_variable(text: &str, separators: Option<&str>) -> Vec<String> {
+pub(crate) fn split_variable(text: &str, separators: Option<&str>) -> Vec<String> {
     let separators = separators.unwrap_or(",").replace("\\n", "\n");
     let mut entries: Vec<String> = Vec::new();
     for entry in text.split(|letter: char| separators.contains(letter)) {
@@ -82,7 +82,7 @@ pub fn split_variable(text: &str, separators: Option<&str>) -> Vec<String> {
     entries
 }
 
-pub fn from_seed(fields: Fields<'_>, rules: TopicRules) -> Result<Topic, LoadError> {
+pub(super) fn from_seed(fields: Fields<'_>, rules: TopicRules) -> Result<Topic, LoadError> {
     let name = fields.required("name")?;
     check_name(name.text("name")?).map_err(|why| name.place.error(why))?;
     let mut config = TopicOverrides::new();
@@ -118,7 +118,7 @@ fn config_value(key: &str, value: &Value) -> Result<String, LoadError> {
 }
 
 /// Adds what `other` declares for the same topic. The two must not contradict each other.
-pub fn merge(topic: &mut Topic, other: Topic) -> Result<(), LoadError> {
+pub(crate) fn merge(topic: &mut Topic, other: Topic) -> Result<(), LoadError> {
     let differs = |key: &&String| topic.config.get(*key).is_some_and(|value| *value != other.config[*key]);
     let contradicted = if topic.partitions.zip(other.partitions).is_some_and(|(a, b)| a != b) {
         Some("partitions")
@@ -139,7 +139,7 @@ pub fn merge(topic: &mut Topic, other: Topic) -> Result<(), LoadError> {
 }
 
 /// Validates a topic as the controller will, and returns its effective settings.
-pub fn check(declared: &Topic, config: &BrokerConfig) -> Result<TopicSettings, LoadError> {
+pub(super) fn check(declared: &Topic, config: &BrokerConfig) -> Result<TopicSettings, LoadError> {
     let at_place = |cause: TopicError| LoadError::at(&declared.place, cause);
     check_name(&declared.name).map_err(at_place)?;
     let defaults = &config.topic_defaults;

@@ -13,7 +13,7 @@ const LAST_LINE: &str = "# End of the copy.";
 /// A path and a number follow. The number does not depend on a file's encoding, line endings or indentation.
 const SIZE_PREFIX: &str = "# Visible ASCII characters in ";
 
-pub fn check(path: &Path, seed: &File) -> Result<(), LoadError> {
+pub(super) fn check(path: &Path, seed: &File) -> Result<(), LoadError> {
     let text = seed.text.as_str();
     let is_truncated = match text.strip_prefix(FIRST_LINE) {
         Some(rest) => !rest.lines().rev().any(|line| line.trim() == LAST_LINE),

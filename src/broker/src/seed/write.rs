@@ -32,7 +32,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 const PRODUCE_VERSION: i16 = 13;
 
 #[derive(Clone, Copy, Debug)]
-pub struct Writer<'a> {
+pub(super) struct Writer<'a> {
     pub node: &'a Arc<Node>,
     pub seed: &'a Seed,
     pub producer_id: i64,
@@ -41,12 +41,12 @@ pub struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    pub async fn write(&self, declared: &Topic, topic: &TopicImage) -> Result<(), Failure> {
+    pub(super) async fn write(&self, declared: &Topic, topic: &TopicImage) -> Result<(), Failure> {
         self.write_after(declared, topic, &[]).await
     }
 
     /// Writes the remaining records. `counts` gives the number that each partition already has.
-    pub async fn write_after(&self, declared: &Topic, topic: &TopicImage, counts: &[usize]) -> Result<(), Failure> {
+    pub(crate) async fn write_after(&self, declared: &Topic, topic: &TopicImage, counts: &[usize]) -> Result<(), Failure> {
         let what = format!("{}: the records of {} cannot be written", declared.place, declared.name);
         let batch_bytes_max = self.batch_bytes_max(&declared.name);
         let now_ms = self.node.data_time().wall_ms;
@@ -68,7 +68,7 @@ impl Writer<'_> {
         Ok(())
     }
 
-    pub fn batch_bytes_max(&self, topic: &str) -> usize {
+    pub(crate) fn batch_bytes_max(&self, topic: &str) -> usize {
         let image = self.node.metadata.image();
         let overrides = image.topic_configs(topic).into_iter().flatten();
         let overrides = TopicOverrides::from_iter(overrides.map(|(key, value)| (key.clone(), value.clone())));
@@ -78,12 +78,12 @@ impl Writer<'_> {
     }
 
     /// Returns the records of each partition.
-    pub async fn by_partition(&self, declared: &Topic, topic: &TopicImage) -> io::Result<Vec<Cursor>> {
+    pub(super) async fn by_partition(&self, declared: &Topic, topic: &TopicImage) -> io::Result<Vec<Cursor>> {
         self.spread_over(declared, topic.partition_count()).await
     }
 
     /// Returns the records of each partition of a topic that has `count` of them.
-    pub async fn spread_over(&self, declared: &Topic, count: usize) -> io::Result<Vec<Cursor>> {
+    pub(crate) async fn spread_over(&self, declared: &Topic, count: usize) -> io::Result<Vec<Cursor>> {
         let records = self.seed.contents.get(&declared.name).map(|it| Arc::clone(&it.records)).unwrap_or_default();
         let schema_ids = self.schema_ids.to_vec();
         tokio::task::spawn_blocking(move || records.by_partition(count, &schema_ids)).await?
@@ -105,7 +105,7 @@ impl Writer<'_> {
     }
 
     /// Adds a record to a batch. `now_ms` is its default timestamp.
-    pub fn append(&self, builder: &mut BatchBuilder, offset: i64, record: &Entry<'_>, now_ms: i64) {
+    pub(super) fn append(&self, builder: &mut BatchBuilder, offset: i64, record: &Entry<'_>, now_ms: i64) {
         let key = record.key.as_ref().map(|key| key.with_schema_id(self.schema_ids));
         let value = record.value.as_ref().map(|value| value.with_schema_id(self.schema_ids));
         let headers = &record.borrowed_headers();
@@ -143,7 +143,7 @@ impl Writer<'_> {
 }
 
 /// Repeats `attempt` while a leader or a coordinator is unavailable, for as long as a batch is retried.
-pub async fn retry<F: Future<Output = Result<(), KafkaError>>>(attempt: impl Fn() -> F) -> Result<(), KafkaError> {
+pub(super) async fn retry<F: Future<Output = Result<(), KafkaError>>>(attempt: impl Fn() -> F) -> Result<(), KafkaError> {
     let deadline = Instant::now() + BATCH_TIME_MAX;
     loop {
         // Kafka does not count an unreachable broker as retriable, but another broker will take over its partitions.
@@ -160,7 +160,7 @@ pub async fn retry<F: Future<Output = Result<(), KafkaError>>>(attempt: impl Fn(
 
 /// How much of a topic a producer has written.
 #[derive(Debug)]
-pub enum Progress {
+pub(super) enum Progress {
     /// The number of the producer's records in each partition. The topic has no other records.
     Written(Vec<usize>),
     /// The topic has other records, or a leader has forgotten the producer.
@@ -168,7 +168,7 @@ pub enum Progress {
 }
 
 /// Determines how many records `producer_id` has written to the topic. Returns `None` if a leader does not respond.
-pub async fn progress(node: &Arc<Node>, topic: &TopicImage, producer_id: i64) -> Option<Progress> {
+pub(super) async fn progress(node: &Arc<Node>, topic: &TopicImage, producer_id: i64) -> Option<Progress> {
     let partitions = Vec::from_iter(topic.partitions.keys().map(|index| (Arc::clone(&topic.name), *index)));
     // Read the end offsets first. Otherwise, records that another node writes meanwhile with the same producer id would
     // look like a client's.

@@ -28,13 +28,13 @@ const SYNONYMS: [(&str, &str); 4] = [
 ];
 
 #[derive(Clone, Debug)]
-pub struct Value {
+pub(super) struct Value {
     pub place: Place,
     pub kind: Kind,
 }
 
 #[derive(Clone, Debug)]
-pub enum Kind {
+pub(super) enum Kind {
     /// A scalar without quotes, which may be a number, a boolean or null.
     Plain(Rc<str>),
     Text(Rc<str>),
@@ -44,19 +44,19 @@ pub enum Kind {
 }
 
 #[derive(Clone, Debug)]
-pub struct Entry {
+pub(super) struct Entry {
     pub key: Rc<str>,
     pub place: Place,
     pub value: Value,
 }
 
 /// Parses a whole file. One that is named `.json` must be JSON.
-pub fn parse(file: &File) -> Result<Value, LoadError> {
+pub(super) fn parse(file: &File) -> Result<Value, LoadError> {
     parse_with(file, None)
 }
 
 /// Parses a file that is a list, with only one item in memory at a time.
-pub fn for_each_item(file: &File, mut read: impl FnMut(&Value) -> Result<(), LoadError>) -> Result<(), LoadError> {
+pub(crate) fn for_each_item(file: &File, mut read: impl FnMut(&Value) -> Result<(), LoadError>) -> Result<(), LoadError> {
     // A syntax error is reported first, because it may be the reason why the item before it is invalid.
     let mut result = Ok(());
     let mut sink = |item: Value| {
@@ -81,7 +81,7 @@ fn parse_with(file: &File, sink: Sink<'_>) -> Result<Value, LoadError> {
     }
 }
 
-pub fn check_json(text: &str, start: &Place) -> Result<(), LoadError> {
+pub(crate) fn check_json(text: &str, start: &Place) -> Result<(), LoadError> {
     if let Err(error) = serde_json::from_str::<IgnoredAny>(text) {
         let message = error.to_string();
         let why = message.rsplit_once(" at line ").map_or(&*message, |(why, _)| why);
@@ -285,7 +285,7 @@ impl<'a> Reader<'a, '_> {
     }
 }
 
-pub fn check_depth(depth: usize, place: &Place) -> Result<(), LoadError> {
+pub(crate) fn check_depth(depth: usize, place: &Place) -> Result<(), LoadError> {
     if depth > DEPTH_MAX { Err(place.error(SyntaxError::TooDeep)) } else { Ok(()) }
 }
 
@@ -298,28 +298,28 @@ fn check_tag(tag: Option<&Tag>, allowed: &str, place: &Place) -> Result<(), Load
 
 /// In these methods, `name` identifies the value in error messages.
 impl Value {
-    pub fn is_null(&self) -> bool {
+    pub(super) fn is_null(&self) -> bool {
         matches!(&self.kind, Kind::Plain(text) if matches!(&**text, "" | "~" | "null" | "Null" | "NULL"))
     }
 
     /// The text as it is written, unless this is a list or a mapping.
-    pub fn scalar(&self) -> Option<&str> {
+    pub(crate) fn scalar(&self) -> Option<&str> {
         match &self.kind {
             Kind::Plain(text) | Kind::Text(text) => Some(text),
             Kind::List(_) | Kind::Map(_) => None,
         }
     }
 
-    pub fn text(&self, name: &str) -> Result<&str, LoadError> {
+    pub(super) fn text(&self, name: &str) -> Result<&str, LoadError> {
         self.scalar().filter(|_| !self.is_null()).ok_or_else(|| self.invalid(name, "text"))
     }
 
-    pub fn number<T: FromStr + PartialOrd + Display>(&self, name: &str, min: T, max: T) -> Result<T, LoadError> {
+    pub(super) fn number<T: FromStr + PartialOrd + Display>(&self, name: &str, min: T, max: T) -> Result<T, LoadError> {
         let number = self.scalar().and_then(|text| text.parse().ok()).filter(|it| (&min..=&max).contains(&it));
         number.ok_or_else(|| self.invalid(name, format_args!("a whole number from {min} to {max}")))
     }
 
-    pub fn items(&self, name: &str) -> Result<&[Value], LoadError> {
+    pub(super) fn items(&self, name: &str) -> Result<&[Value], LoadError> {
         match &self.kind {
             Kind::List(items) => Ok(items),
             _ if self.is_null() => Ok(&[]),
@@ -327,7 +327,7 @@ impl Value {
         }
     }
 
-    pub fn entries(&self, name: &str) -> Result<&[Entry], LoadError> {
+    pub(super) fn entries(&self, name: &str) -> Result<&[Entry], LoadError> {
         match &self.kind {
             Kind::Map(entries) => Ok(entries),
             _ if self.is_null() => Ok(&[]),
@@ -336,7 +336,7 @@ impl Value {
     }
 
     /// Reads a mapping whose keys are among `allowed`.
-    pub fn fields(&self, name: &'static str, allowed: &[&str]) -> Result<Fields<'_>, LoadError> {
+    pub(super) fn fields(&self, name: &'static str, allowed: &[&str]) -> Result<Fields<'_>, LoadError> {
         let Kind::Map(entries) = &self.kind else {
             return Err(self.invalid(name, format_args!("a mapping with the fields {}", allowed.join(", "))));
         };
@@ -351,7 +351,7 @@ impl Value {
         }
     }
 
-    pub fn invalid(&self, name: &str, allowed: impl Display) -> LoadError {
+    pub(super) fn invalid(&self, name: &str, allowed: impl Display) -> LoadError {
         self.place.error(FieldError::InvalidValue {
             name: name.to_owned(),
             value: self.shown(),
@@ -369,7 +369,7 @@ impl Value {
     }
 
     /// Compact JSON, with the keys in their order and the numbers as they are written.
-    pub fn json(&self) -> Result<String, LoadError> {
+    pub(super) fn json(&self) -> Result<String, LoadError> {
         let mut json = String::new();
         self.write_json(&mut json)?;
         Ok(json)
@@ -423,11 +423,11 @@ fn is_number(text: &str) -> bool {
             || [".inf", ".nan"].iter().any(|word| unsigned.eq_ignore_ascii_case(word)))
 }
 
-pub fn json_string(text: &str) -> String {
+pub(crate) fn json_string(text: &str) -> String {
     serde_json::to_string(text).unwrap_or_default()
 }
 
-pub fn shown(text: &str) -> String {
+pub(super) fn shown(text: &str) -> String {
     match text.char_indices().nth(SHOWN_CHARS_MAX) {
         Some((end, _)) => format!("{:?}…", &text[..end]),
         None => format!("{text:?}"),
@@ -435,7 +435,7 @@ pub fn shown(text: &str) -> String {
 }
 
 /// Returns ` (did you mean …?)`, or an empty string if no known name is similar.
-pub fn hint<'a>(typed: &str, known: impl Iterator<Item = &'a str>) -> String {
+pub(super) fn hint<'a>(typed: &str, known: impl Iterator<Item = &'a str>) -> String {
     let typed: String = typed.to_lowercase().chars().take(SHOWN_CHARS_MAX).collect();
     let letters = typed.replace(['_', '-', '.'], "");
     let distance = |name: &str| {
@@ -448,40 +448,40 @@ pub fn hint<'a>(typed: &str, known: impl Iterator<Item = &'a str>) -> String {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct Fields<'a> {
+pub(super) struct Fields<'a> {
     pub place: &'a Place,
     entries: &'a [Entry],
 }
 
 impl<'a> Fields<'a> {
     /// The field, even if it is null.
-    pub fn given(&self, name: &str) -> Option<&'a Value> {
+    pub(super) fn given(&self, name: &str) -> Option<&'a Value> {
         self.entries.iter().find(|entry| &*entry.key == name).map(|entry| &entry.value)
     }
 
     /// The field, unless it is null.
-    pub fn get(&self, name: &str) -> Option<&'a Value> {
+    pub(super) fn get(&self, name: &str) -> Option<&'a Value> {
         self.given(name).filter(|value| !value.is_null())
     }
 
     /// A boolean field, which is false by default.
-    pub fn flag(&self, name: &str) -> Result<bool, LoadError> {
+    pub(super) fn flag(&self, name: &str) -> Result<bool, LoadError> {
         let Some(value) = self.get(name) else { return Ok(false) };
         let flag = value.scalar().and_then(|text| text.to_lowercase().parse().ok());
         flag.ok_or_else(|| value.invalid(name, "true or false"))
     }
 
     /// Fails if one of these fields is set. `needed` is the condition under which they are allowed.
-    pub fn reject(&self, names: &[&'static str], needed: &'static str) -> Result<(), LoadError> {
+    pub(super) fn reject(&self, names: &[&'static str], needed: &'static str) -> Result<(), LoadError> {
         let found = names.iter().find_map(|name| Some((*name, self.get(name)?)));
         found.map_or(Ok(()), |(name, value)| Err(value.place.error(FieldError::Needs { name, needed })))
     }
 
-    pub fn required(&self, name: &str) -> Result<&'a Value, LoadError> {
+    pub(super) fn required(&self, name: &str) -> Result<&'a Value, LoadError> {
         self.given(name).ok_or_else(|| self.place.error(FieldError::Missing { name: name.to_owned() }))
     }
 
-    pub fn items(&self, name: &str) -> Result<&'a [Value], LoadError> {
+    pub(super) fn items(&self, name: &str) -> Result<&'a [Value], LoadError> {
         self.get(name).map_or(Ok(&[][..]), |value| value.items(name))
     }
 }

@@ -14,12 +14,12 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
 
-pub const SOCKET: &str = "control.sock";
+pub(super) const SOCKET: &str = "control.sock";
 /// How long a client may take to send its command. On a busy machine it may stall for seconds.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Sends `command` to the cluster in `dir`, and prints the response.
-pub async fn send_command(command: &str, dir: &Path) -> io::Result<()> {
+pub(super) async fn send_command(command: &str, dir: &Path) -> io::Result<()> {
     let mut stream = connect(dir, SOCKET)
         .await
         .map_err(|e| io::Error::other(format!("no cluster is running in {}: {e}", dir.display())))?;
@@ -40,10 +40,10 @@ pub async fn send_command(command: &str, dir: &Path) -> io::Result<()> {
 
 /// The connection of a client that has sent `stop`, and is waiting for the shutdown to finish.
 #[derive(Debug)]
-pub struct Stopper(ServerStream);
+pub(super) struct Stopper(ServerStream);
 
 impl Stopper {
-    pub async fn confirm(mut self) {
+    pub(super) async fn confirm(mut self) {
         // The client may have disconnected.
         let _ = self.0.write_all(b"ok the cluster has stopped\n").await;
     }
@@ -51,7 +51,7 @@ impl Stopper {
 
 /// Executes commands until one is `stop`. Commands that act on a node wait until the cluster has started, because they
 /// could make its startup fail. Dropping the future cancels the commands in progress.
-pub async fn serve(
+pub(super) async fn serve(
     listener: &mut Listener,
     nodes: &Arc<[Mutex<Node>]>,
     has_started: watch::Receiver<bool>,

@@ -15,18 +15,18 @@ const FIRST_PORT_MAX: u16 = u16::MAX - NODES_MAX;
 
 #[derive(Debug, thiserror::Error)]
 #[error("expected PORT or HOST:PORT, with a port from 0 to {FIRST_PORT_MAX}")]
-pub struct InvalidPort;
+pub(super) struct InvalidPort;
 
 /// The first node's address, as given on the command line.
 #[derive(Clone, Debug)]
-pub struct FirstPort {
+pub(super) struct FirstPort {
     /// `None` stands for both loopback addresses.
     host: Option<String>,
     port: u16,
 }
 
 impl FirstPort {
-    pub fn parse(text: &str) -> Result<FirstPort, InvalidPort> {
+    pub(super) fn parse(text: &str) -> Result<FirstPort, InvalidPort> {
         let (host, port) = text.rsplit_once(':').map_or((None, text), |(host, port)| (Some(host), port));
         let port = port.parse().ok().filter(|port| *port <= FIRST_PORT_MAX && host != Some("")).ok_or(InvalidPort)?;
         Ok(FirstPort { host: host.map(str::to_owned), port })
@@ -80,7 +80,7 @@ impl Row {
 }
 
 #[derive(Debug)]
-pub struct HttpPorts {
+pub(super) struct HttpPorts {
     /// Whether each node gets the admin addresses of the others.
     has_peers: bool,
     admin: Row,
@@ -88,7 +88,7 @@ pub struct HttpPorts {
 }
 
 impl HttpPorts {
-    pub fn choose(arguments: &ClusterArguments) -> io::Result<HttpPorts> {
+    pub(super) fn choose(arguments: &ClusterArguments) -> io::Result<HttpPorts> {
         let options = arguments.node.options();
         let is_needed = options.needs_admin_listener() || arguments.admin_file.is_some();
         let admin = arguments.admin_listener.clone().or_else(|| FirstPort::parse("0").ok().filter(|_| is_needed));
@@ -107,19 +107,19 @@ impl HttpPorts {
         })
     }
 
-    pub fn take_reservations(&mut self) -> Vec<Reservation> {
+    pub(super) fn take_reservations(&mut self) -> Vec<Reservation> {
         self.admin.held.drain(..).chain(self.registry.held.drain(..)).collect()
     }
 
     /// Returns the command-line options for node `id`.
-    pub fn arguments(&self, id: u16) -> Vec<String> {
+    pub(super) fn arguments(&self, id: u16) -> Vec<String> {
         let own = [self.admin.argument("--admin-listener", id), self.registry.argument("--schema-registry", id)];
         let peers = (1..).zip(self.admin.addresses()).filter(|_| self.has_peers);
         own.into_iter().flatten().chain(peers.map(|(id, address)| format!("--admin-peer={id}@{address}"))).collect()
     }
 
     /// Prints the URLs and writes them to their files. Call it once all nodes are ready.
-    pub fn announce(&self, arguments: &ClusterArguments) -> io::Result<()> {
+    pub(super) fn announce(&self, arguments: &ClusterArguments) -> io::Result<()> {
         let options = arguments.node.options();
         let all = self.admin.urls(", ");
         if options.test_controls {

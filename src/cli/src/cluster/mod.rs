@@ -6,7 +6,7 @@
 
 mod control;
 mod http_ports;
-pub mod node;
+pub(crate) mod node;
 mod ports;
 mod prepare;
 mod saved;
@@ -32,12 +32,12 @@ use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
 
 /// Sets the cluster's directory if `--dir` is not given.
-pub const DIR_VARIABLE: &str = "OTTLA_CLUSTER_DIR";
-pub const NODES_MAX: u16 = 9;
+pub(crate) const DIR_VARIABLE: &str = "OTTLA_CLUSTER_DIR";
+pub(crate) const NODES_MAX: u16 = 9;
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
-pub struct ClusterArguments {
+pub(crate) struct ClusterArguments {
     #[command(subcommand)]
     action: Option<Action>,
 
@@ -202,7 +202,7 @@ fn unusable(arguments: &ClusterArguments, dir: &Path, error: &io::Error) -> io::
 }
 
 /// Runs the command.
-pub fn run(arguments: ClusterArguments) -> ExitCode {
+pub(crate) fn run(arguments: ClusterArguments) -> ExitCode {
     if arguments.stop_with_parent && !crate::serve::stop_with_parent() {
         return ExitCode::FAILURE;
     }

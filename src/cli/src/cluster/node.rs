@@ -29,15 +29,15 @@ const LOG_TIMEOUT: Duration = Duration::from_millis(200);
 const SAVED_STATE_LOGGERS: [&str; 2] = ["ottla_broker.seed.apply", "ottla_broker.boot.overridden"];
 
 /// Returns a node's directory inside the cluster's directory.
-pub fn dir_of(cluster_dir: &Path, id: u16) -> PathBuf {
+pub(crate) fn dir_of(cluster_dir: &Path, id: u16) -> PathBuf {
     cluster_dir.join(format!("node-{id}"))
 }
 
-pub fn log_of(node_dir: &Path) -> PathBuf {
+pub(crate) fn log_of(node_dir: &Path) -> PathBuf {
     node_dir.join("log")
 }
 
-pub struct Node {
+pub(crate) struct Node {
     pub id: u16,
     pub dir: PathBuf,
     /// Arguments in addition to the properties file and the ready file.
@@ -53,7 +53,7 @@ pub struct Node {
 }
 
 impl Node {
-    pub fn new(id: u16, cluster_size: u16, dir: PathBuf, arguments: Vec<String>) -> Node {
+    pub(crate) fn new(id: u16, cluster_size: u16, dir: PathBuf, arguments: Vec<String>) -> Node {
         Node { id, dir, arguments, cluster_size, child: None, job: None, is_paused: false, earlier_log_bytes: 0 }
     }
 
@@ -67,7 +67,7 @@ impl Node {
         self.dir.join("ready")
     }
 
-    pub fn start(&mut self) -> io::Result<()> {
+    pub(crate) fn start(&mut self) -> io::Result<()> {
         let _ = ottla_os::file::remove(self.ready_file());
         let log = std::fs::OpenOptions::new().create(true).append(true).open(log_of(&self.dir))?;
         self.earlier_log_bytes = log.metadata()?.len();
@@ -94,7 +94,7 @@ impl Node {
     }
 
     /// Waits until the data directory is unlocked. The nodes of a killed cluster take a moment to stop by themselves.
-    pub async fn wait_until_unlocked(&self) {
+    pub(crate) async fn wait_until_unlocked(&self) {
         let deadline = tokio::time::Instant::now() + STOP_TIMEOUT;
         let held = || matches!(DirLock::acquire(&self.dir.join("data")), Err(LockError::Held { .. }));
         while held() && tokio::time::Instant::now() < deadline {
@@ -103,21 +103,21 @@ impl Node {
     }
 
     /// Deletes the saved baseline settings, so that a test reset restores those of this run and not of an earlier one.
-    pub fn remove_baseline_settings(&self) {
+    pub(crate) fn remove_baseline_settings(&self) {
         let _ = ottla_os::file::remove(self.dir.join("data").join(FIRST_SETTINGS_FILE));
     }
 
-    pub fn runs(&mut self) -> bool {
+    pub(crate) fn runs(&mut self) -> bool {
         self.child.as_mut().is_some_and(|child| matches!(child.try_wait(), Ok(None)))
     }
 
     /// Returns the bootstrap address if the node is ready.
-    pub fn address(&self) -> Option<String> {
+    pub(crate) fn address(&self) -> Option<String> {
         std::fs::read_to_string(self.ready_file()).ok().map(|address| address.trim().to_owned())
     }
 
     /// Returns the warnings of the latest startup about options that the data of an earlier run has overruled.
-    pub async fn warnings_about_saved_state(&self) -> Vec<String> {
+    pub(crate) async fn warnings_about_saved_state(&self) -> Vec<String> {
         if self.earlier_log_bytes == 0 {
             return Vec::new();
         }
@@ -147,14 +147,14 @@ impl Node {
         })
     }
 
-    pub fn signal(&self, signal: Signal) -> io::Result<()> {
+    pub(crate) fn signal(&self, signal: Signal) -> io::Result<()> {
         let id = self.child.as_ref().and_then(Child::id);
         let id = id.ok_or_else(|| io::Error::other(format!("node {} is not running", self.id)))?;
         signal.send_to(id)
     }
 
     /// Waits up to [`PAUSE_TIMEOUT`] until the node has stopped, so that it answers no request that is sent afterwards.
-    pub async fn pause(&mut self) -> io::Result<()> {
+    pub(crate) async fn pause(&mut self) -> io::Result<()> {
         self.signal(Signal::STOP)?;
         self.is_paused = true;
         let deadline = tokio::time::Instant::now() + PAUSE_TIMEOUT;
@@ -164,13 +164,13 @@ impl Node {
         Ok(())
     }
 
-    pub fn resume(&mut self) -> io::Result<()> {
+    pub(crate) fn resume(&mut self) -> io::Result<()> {
         self.signal(Signal::CONT)?;
         self.is_paused = false;
         Ok(())
     }
 
-    pub async fn kill(&mut self) -> io::Result<()> {
+    pub(crate) async fn kill(&mut self) -> io::Result<()> {
         self.signal(Signal::KILL)?;
         if let Some(mut child) = self.child.take() {
             child.wait().await?;
@@ -179,7 +179,7 @@ impl Node {
     }
 
     /// Returns the state, address, process id and log file for `ottla cluster status`.
-    pub fn status(&mut self) -> [String; 4] {
+    pub(crate) fn status(&mut self) -> [String; 4] {
         let address = self.address();
         let state = match (self.runs(), self.is_paused, &address) {
             (false, ..) => "down",
@@ -193,7 +193,7 @@ impl Node {
     }
 
     /// Stops the node if it is running.
-    pub async fn stop(&mut self) {
+    pub(crate) async fn stop(&mut self) {
         // A paused process would not handle SIGTERM.
         let _ = self.signal(Signal::CONT);
         let _ = self.signal(Signal::TERM);
@@ -208,7 +208,7 @@ impl Node {
 }
 
 /// Returns the nodes' bootstrap addresses once all are ready. Fails as soon as one exits.
-pub async fn addresses(nodes: &[Mutex<Node>]) -> io::Result<Vec<String>> {
+pub(crate) async fn addresses(nodes: &[Mutex<Node>]) -> io::Result<Vec<String>> {
     let began = tokio::time::Instant::now();
     loop {
         let mut addresses = Vec::new();
@@ -228,7 +228,7 @@ pub async fn addresses(nodes: &[Mutex<Node>]) -> io::Result<Vec<String>> {
 }
 
 /// Returns the environment variables that nodes must not inherit, because each node needs its own value.
-pub fn per_node_variables() -> impl Iterator<Item = String> {
+pub(crate) fn per_node_variables() -> impl Iterator<Item = String> {
     ottla_os::environment::variables().into_iter().map(|(name, _)| name).filter(|name| is_chosen(name))
 }
 

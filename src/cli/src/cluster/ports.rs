@@ -14,7 +14,7 @@ use tokio::net::TcpSocket;
 
 /// Keeps other clusters from picking a port until it is dropped.
 #[derive(Debug)]
-pub struct Reservation {
+pub(super) struct Reservation {
     pub port: u16,
     /// Whether a node can listen on the port meanwhile. If not, as on macOS and Windows, drop this before the node
     /// starts.
@@ -22,7 +22,7 @@ pub struct Reservation {
     _socket: TcpSocket,
 }
 
-pub fn free_ports(host: &str, count: u16) -> io::Result<Vec<Reservation>> {
+pub(super) fn free_ports(host: &str, count: u16) -> io::Result<Vec<Reservation>> {
     // Stay below the ephemeral port range. Otherwise a client that keeps reconnecting to a stopped node could be
     // assigned the node's port, connect to itself, and block the node's restart.
     let end = ottla_os::socket::ephemeral_port_min();
@@ -40,7 +40,7 @@ pub fn free_ports(host: &str, count: u16) -> io::Result<Vec<Reservation>> {
 
 /// Returns the ports of `--port`, unless one is taken. A node would notice that too, but only after the cluster's
 /// directory has stored the controllers' ports, which another `--port` does not move.
-pub fn consecutive_ports(ports: Range<u16>) -> io::Result<Vec<u16>> {
+pub(super) fn consecutive_ports(ports: Range<u16>) -> io::Result<Vec<u16>> {
     let is_taken = |port: &u16| TcpListener::bind(("127.0.0.1", *port)).is_err_and(|error| is_port_taken(&error));
     let Some(taken) = ports.clone().find(is_taken) else { return Ok(ports.collect()) };
     Err(io::Error::other(format!(

@@ -12,7 +12,7 @@ use std::io;
 use std::path::Path;
 
 /// Validates `--topic` and the seed file before any directory is created. Returns the warnings.
-pub fn check_declared(arguments: &ClusterArguments) -> io::Result<Vec<String>> {
+pub(super) fn check_declared(arguments: &ClusterArguments) -> io::Result<Vec<String>> {
     // No node uses the default directory, so it need not be usable.
     let Options { overrides, environment, .. } = shared_options(arguments, &["log.dirs=data".to_owned()]);
     let options = Options { overrides, environment, ..arguments.node.options().clone() };
@@ -30,7 +30,7 @@ fn shared_options(arguments: &ClusterArguments, first_overrides: &[String]) -> O
 }
 
 /// Writes the properties of new nodes, and formats their directories. Adds their ports to `reserved`.
-pub fn prepare(
+pub(super) fn prepare(
     arguments: &ClusterArguments,
     cluster_dir: &Path,
     http_ports: &HttpPorts,

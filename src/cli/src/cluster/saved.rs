@@ -9,7 +9,7 @@ use ottla_config::properties;
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Conflict {
+pub(super) enum Conflict {
     #[error(
         "{} contains a cluster of {saved} nodes, and --nodes {nodes} is too few for a majority; use --nodes {saved}, \
          or choose another --dir",
@@ -34,7 +34,7 @@ pub enum Conflict {
 
 /// The cluster in a directory. It has at least one node.
 #[derive(Debug)]
-pub struct Saved {
+pub(super) struct Saved {
     dir: PathBuf,
     /// Ordered by node id.
     nodes: Vec<Ports>,
@@ -47,7 +47,7 @@ struct Ports {
 }
 
 impl Saved {
-    pub fn read(dir: &Path) -> Option<Saved> {
+    pub(super) fn read(dir: &Path) -> Option<Saved> {
         let files = (1..=NODES_MAX).map(|id| node::dir_of(dir, id).join("server.properties"));
         // A node reports a file that it cannot read.
         let read = |file| Ports::parse(&std::fs::read(file).unwrap_or_default());
@@ -56,7 +56,7 @@ impl Saved {
     }
 
     /// Accepts any majority of the saved nodes.
-    pub fn check_nodes(&self, nodes: u16) -> Result<(), Conflict> {
+    pub(super) fn check_nodes(&self, nodes: u16) -> Result<(), Conflict> {
         let (dir, saved) = (self.dir.clone(), u16::try_from(self.nodes.len()).unwrap_or(NODES_MAX));
         if nodes <= saved / 2 {
             Err(Conflict::TooFewNodes { dir, saved, nodes })
@@ -68,7 +68,7 @@ impl Saved {
     }
 
     /// Returns the id and the new client port of each node that `--port first` moves.
-    pub fn moves(&self, first: u16, nodes: u16) -> Result<Vec<(u16, u16)>, Conflict> {
+    pub(super) fn moves(&self, first: u16, nodes: u16) -> Result<Vec<(u16, u16)>, Conflict> {
         let last = first.checked_add(nodes - 1).ok_or(Conflict::PortTooHigh { first, count: nodes })?;
         let wanted = (1..).zip(first..=last).zip(&self.nodes);
         let moves = Vec::from_iter(wanted.filter(|((_, port), saved)| !saved.clients.contains(port)).map(|(it, _)| it));

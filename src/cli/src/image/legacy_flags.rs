@@ -16,7 +16,7 @@ const ZOOKEEPER_TOOLS: [&str; 6] = [
 const DESTRUCTIVE_OPTIONS: [&str; 4] = ["alter", "delete", "delete-offsets", "execute"];
 
 /// Returns the arguments in Kafka 4's syntax, and prints a warning for each translated option.
-pub fn apply(tool: &str, arguments: &[String]) -> Result<Vec<String>, NoBroker> {
+pub(crate) fn apply(tool: &str, arguments: &[String]) -> Result<Vec<String>, NoBroker> {
     translate(tool, arguments, zookeeper::find_broker, super::warn)
 }
 

@@ -3,19 +3,19 @@
 //! Outside the image nothing here applies, so the tools behave as Kafka 4.4's do.
 
 mod bootstrap;
-pub mod legacy_flags;
-pub mod rpk;
+pub(crate) mod legacy_flags;
+pub(crate) mod rpk;
 mod zookeeper;
 
 use ottla_os::process::RUNS_IN_IMAGE;
 
 /// Returns whether `command` is an entry point of the image that cannot work on this system.
-pub fn is_unavailable(command: &str) -> bool {
+pub(crate) fn is_unavailable(command: &str) -> bool {
     !RUNS_IN_IMAGE && ["rpk", "strimzi"].contains(&command)
 }
 
 /// Returns whether this process runs in the image.
-pub fn is_active() -> bool {
+pub(crate) fn is_active() -> bool {
     RUNS_IN_IMAGE && variable(ottla_config::VOLUME_VARIABLE).is_some()
 }
 

@@ -27,10 +27,10 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(250);
     "Cannot find the broker for --zookeeper {0}: Ottla does not use ZooKeeper. Use --bootstrap-server HOST:PORT \
      instead, or set OTTLA_BOOTSTRAP_SERVER=HOST:PORT in this container."
 )]
-pub struct NoBroker(String);
+pub(crate) struct NoBroker(String);
 
 /// Returns a bootstrap address for the ZooKeeper connection string `connect`.
-pub fn find_broker(connect: &str, is_destructive: bool) -> Result<String, NoBroker> {
+pub(super) fn find_broker(connect: &str, is_destructive: bool) -> Result<String, NoBroker> {
     if let Some(address) = variable(SERVER_VARIABLE) {
         return Ok(address);
     }

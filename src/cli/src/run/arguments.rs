@@ -35,7 +35,7 @@ The exit code is the command's, except in these cases:
 
 #[derive(Debug, Args)]
 #[command(after_long_help = AFTER_HELP, override_usage = "ottla run [OPTIONS] -- <COMMAND>...")]
-pub struct RunArguments {
+pub(crate) struct RunArguments {
     /// Run this many nodes.
     ///
     /// Each is both a broker and a controller. The maximum is 9.
@@ -94,7 +94,7 @@ pub struct RunArguments {
 
 impl RunArguments {
     /// Returns the number of arguments that follow the command's name.
-    pub fn command_arguments(&self) -> usize {
+    pub(crate) fn command_arguments(&self) -> usize {
         self.command.len().saturating_sub(1)
     }
 

@@ -32,7 +32,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The process of the single node, or of `ottla cluster`.
-pub struct Broker {
+pub(super) struct Broker {
     child: Child,
     pub nodes: u16,
     pub dir: PathBuf,
@@ -73,7 +73,7 @@ fn follow(pipe: io::PipeReader, mut log: Option<File>) -> io::Result<(Arc<Mutex<
 }
 
 impl Broker {
-    pub fn start(arguments: &RunArguments, chaos: Option<Settings>) -> io::Result<Broker> {
+    pub(super) fn start(arguments: &RunArguments, chaos: Option<Settings>) -> io::Result<Broker> {
         let id = ephemeral::random_id();
         let dir = std::path::absolute(ephemeral::dir(&id))?;
         let create = |path: &PathBuf| {
@@ -148,7 +148,7 @@ impl Broker {
     }
 
     /// Waits until the broker is ready, and returns its address. The broker enforces its own startup timeout.
-    pub async fn bootstrap(&mut self) -> io::Result<String> {
+    pub(super) async fn bootstrap(&mut self) -> io::Result<String> {
         let ready_file = self.dir.join("ready");
         loop {
             let ready = std::fs::read_to_string(&ready_file);
@@ -178,7 +178,7 @@ impl Broker {
 
     /// Waits for the process to exit. Returns the reason, or `None` after a clean shutdown such as `ottla cluster
     /// stop`.
-    pub async fn ended(&mut self) -> Option<String> {
+    pub(super) async fn ended(&mut self) -> Option<String> {
         let status = self.child.wait().await.ok().filter(|status| !status.success())?;
         let stderr = match &mut self.errors {
             Some(errors) => errors.await.unwrap_or_default(),
@@ -191,20 +191,20 @@ impl Broker {
         })
     }
 
-    pub fn note_failure(&mut self) {
+    pub(super) fn note_failure(&mut self) {
         self.has_failed = true;
         self.failed_at = Some(report::now());
         lock(&self.output).until.clone_from(&self.failed_at);
     }
 
     /// Prints the findings up to the command's failure, unless they were already printed.
-    pub fn report_failure(&mut self) {
+    pub(super) fn report_failure(&mut self) {
         let Some(until) = self.failed_at.take() else { return };
         let _ = io::stderr().write_all(self.findings(&until, self.has_chaos_report).as_bytes());
     }
 
     /// Returns the warnings and failed requests up to this time.
-    pub fn findings(&mut self, until: &str, has_chaos_report: bool) -> String {
+    pub(super) fn findings(&mut self, until: &str, has_chaos_report: bool) -> String {
         let of_node = |(id, file): (&u16, &mut File)| {
             let mut findings = Findings::of_node(*id);
             findings.until = Some(until.to_owned());
@@ -230,7 +230,7 @@ impl Broker {
     }
 
     /// Stops the broker, and returns the diagnoses if they are requested.
-    pub async fn stop(mut self, wants_diagnoses: bool) -> Option<Collected> {
+    pub(super) async fn stop(mut self, wants_diagnoses: bool) -> Option<Collected> {
         let is_requested = wants_diagnoses && self.observations.request().is_ok();
         if let Some(id) = self.child.id() {
             let _ = Signal::CONT.send_to(id).and_then(|()| Signal::TERM.send_to(id));

@@ -13,10 +13,10 @@ const RESPONSE_BYTES_MAX: usize = 16 << 20;
 /// A node needs about ten seconds to give up on a paused peer.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// An interrupted run still gets the report of running nodes, but does not wait for paused ones.
-pub const TIMEOUT_AFTER_SIGNAL: Duration = Duration::from_secs(3);
+pub(super) const TIMEOUT_AFTER_SIGNAL: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
-pub struct ChaosReport {
+pub(super) struct ChaosReport {
     /// The number of injected faults.
     pub count: u64,
     /// The part of the text that names the groups which received no record twice. It is empty if there are none.
@@ -26,7 +26,7 @@ pub struct ChaosReport {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum Unavailable {
+pub(super) enum Unavailable {
     #[error("no node responded ({0})")]
     Unreachable(String),
     #[error(
@@ -40,7 +40,7 @@ pub enum Unavailable {
 }
 
 impl ChaosReport {
-    pub async fn fetch(admin_urls: &str, signals: &mut Signals) -> Result<ChaosReport, Unavailable> {
+    pub(super) async fn fetch(admin_urls: &str, signals: &mut Signals) -> Result<ChaosReport, Unavailable> {
         let mut fetching = pin!(ChaosReport::fetch_from_any(admin_urls));
         if signals.interruption().is_none() {
             tokio::select! {
@@ -65,7 +65,7 @@ impl ChaosReport {
     }
 
     /// Returns the full report, without a final line break.
-    pub fn text(&self) -> String {
+    pub(super) fn text(&self) -> String {
         let (level, note) = match (self.count, self.is_partial) {
             (_, true) => ("", "\nottla: the faults of nodes that are down or paused are missing from this report"),
             (0, false) => ("warning: ", "\nottla: brokers that the command starts itself have their own reports"),
@@ -80,7 +80,7 @@ fn client() -> http::Client {
 }
 
 /// Returns the response of the first node that is running.
-pub async fn get_json(admin_urls: &str, path: &str) -> Option<Value> {
+pub(super) async fn get_json(admin_urls: &str, path: &str) -> Option<Value> {
     for url in admin_urls.trim().split_terminator(',') {
         let request = http::request(Method::GET, Url::parse(&format!("{url}{path}")).ok()?).ok()?;
         if let Ok(response) = client().call(request, RESPONSE_BYTES_MAX, TIMEOUT).await {

@@ -23,7 +23,7 @@ const NOT_EXECUTABLE: i32 = 126;
 const NOT_FOUND: i32 = 127;
 
 /// Returns the command's exit code.
-pub async fn run_command(
+pub(super) async fn run_command(
     arguments: &RunArguments,
     bootstrap: &str,
     broker: &mut Broker,
@@ -135,6 +135,6 @@ fn exit_code(status: ExitStatus) -> i32 {
     }
 }
 
-pub fn killed_by(signal: i32) -> i32 {
+pub(super) fn killed_by(signal: i32) -> i32 {
     128 + signal
 }

@@ -12,18 +12,18 @@ use ottla_server::testing::state::observer::ACTIVITY_EXTENSION;
 use std::io;
 use std::path::PathBuf;
 
-pub const SHOWN_MAX: usize = 20;
+pub(super) const SHOWN_MAX: usize = 20;
 
 /// One value of `--fail-on`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FailOn {
+pub(super) enum FailOn {
     All,
     Only(Id),
     Except(Id),
 }
 
 impl FailOn {
-    pub fn parse(text: &str) -> Result<FailOn, UnknownId> {
+    pub(super) fn parse(text: &str) -> Result<FailOn, UnknownId> {
         match text.strip_prefix('-') {
             Some(id) => id.parse().map(FailOn::Except).map_err(|_| UnknownId(text.to_owned())),
             None if text == "all" => Ok(FailOn::All),
@@ -32,7 +32,7 @@ impl FailOn {
     }
 
     /// Whether `list` selects `id`. An exclusion applies wherever it stands, and exclusions alone imply `all`.
-    pub fn selects(list: &[FailOn], id: Id) -> bool {
+    pub(super) fn selects(list: &[FailOn], id: Id) -> bool {
         let has_only_exclusions = !list.is_empty() && list.iter().all(|it| matches!(it, FailOn::Except(_)));
         let is_included = has_only_exclusions || list.contains(&FailOn::All) || list.contains(&FailOn::Only(id));
         is_included && !list.contains(&FailOn::Except(id))
@@ -40,13 +40,13 @@ impl FailOn {
 }
 
 #[derive(Debug)]
-pub struct Collector {
+pub(super) struct Collector {
     pub dir: PathBuf,
     nodes: usize,
 }
 
 #[derive(Debug)]
-pub struct Collected {
+pub(super) struct Collected {
     pub diagnoses: Vec<Diagnosis>,
     /// What happened to the records. It is empty if no node has reported.
     pub activity: String,
@@ -55,18 +55,18 @@ pub struct Collected {
 }
 
 impl Collector {
-    pub fn new(nodes: u16) -> io::Result<Collector> {
+    pub(super) fn new(nodes: u16) -> io::Result<Collector> {
         // The id differs from the broker's, which other users can read in its command line.
         Ok(Collector { dir: std::path::absolute(ephemeral::dir(&ephemeral::random_id()))?, nodes: nodes.into() })
     }
 
     /// Makes the nodes write their observations when they stop.
-    pub fn request(&self) -> io::Result<()> {
+    pub(super) fn request(&self) -> io::Result<()> {
         ottla_os::file::create_private_dir(&self.dir)
     }
 
     /// Reads and removes the observations that the stopped nodes have written, and derives the diagnoses.
-    pub fn collect(&self) -> Collected {
+    pub(super) fn collect(&self) -> Collected {
         let nodes: Vec<Observations> = self.files("json").filter_map(|it| serde_json::from_slice(&it).ok()).collect();
         let facts: Vec<Facts> =
             self.files(ACTIVITY_EXTENSION).filter_map(|it| serde_json::from_slice(&it).ok()).collect();
@@ -87,12 +87,12 @@ impl Collector {
 }
 
 /// Returns the lines to print for the text of the record activity.
-pub fn activity_report(text: &str) -> String {
+pub(super) fn activity_report(text: &str) -> String {
     Section::Activity.render(text.lines())
 }
 
 /// Returns the lines to print. There are none without diagnoses.
-pub fn report(diagnoses: &[Diagnosis]) -> String {
+pub(super) fn report(diagnoses: &[Diagnosis]) -> String {
     let rest = (diagnoses.len() > SHOWN_MAX).then(|| format!("and {} more", diagnoses.len() - SHOWN_MAX));
     Section::Diagnoses.render(diagnoses.iter().take(SHOWN_MAX).map(ToString::to_string).chain(rest))
 }

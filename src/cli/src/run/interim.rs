@@ -11,11 +11,11 @@ use serde_json::Value;
 use std::time::Duration;
 
 /// How long the command has to exit after a signal. `docker stop` kills a process after ten seconds.
-pub const DELAY: Duration = Duration::from_secs(2);
+pub(super) const DELAY: Duration = Duration::from_secs(2);
 const INCOMPLETE: &str = "ottla: warning: the report is incomplete, because a node did not respond in time. Use --log \
                           to save the broker's log.\n";
 
-pub fn heading(command_id: u32) -> String {
+pub(super) fn heading(command_id: u32) -> String {
     format!(
         "ottla: the command (process {command_id}) is still running after the signal. The run ends when it exits or you \
          kill it. Any findings so far follow.\n"
@@ -23,7 +23,7 @@ pub fn heading(command_id: u32) -> String {
 }
 
 /// Returns the parts of the report that only an admin listener can give while the broker runs.
-pub async fn fetch(admin_urls: &str) -> String {
+pub(super) async fn fetch(admin_urls: &str) -> String {
     let get = |path| tokio::time::timeout(TIMEOUT_AFTER_SIGNAL, get_json(admin_urls, path));
     let parts: [_; 3] = tokio::join!(get("/diagnoses"), get("/activity"), get(REPORT_PATH)).into();
     let warning = if parts.iter().any(Result::is_err) { INCOMPLETE } else { "" };

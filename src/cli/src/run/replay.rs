@@ -4,7 +4,7 @@ use ottla_chaos::Settings;
 use ottla_os::shell::quoted;
 
 /// `command_words` is the number of words, at the end of this process's arguments, that belong to the user's command.
-pub fn command_line(settings: Settings, strict: bool, command_words: usize) -> String {
+pub(super) fn command_line(settings: Settings, strict: bool, command_words: usize) -> String {
     let words = Vec::from_iter(std::env::args_os().map(|word| word.to_string_lossy().into_owned()));
     let (own, command) = words.split_at(words.len().saturating_sub(command_words));
     let chaos = crate::chaos_flags::arguments(settings, strict);

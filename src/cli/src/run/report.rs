@@ -10,14 +10,14 @@ use ottla_server::testing::state::strict_notice;
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Read};
 
-pub const LOG_VARIABLE: &str = "OTTLA_LOG";
+pub(super) const LOG_VARIABLE: &str = "OTTLA_LOG";
 /// The most lines for one API and error. A suite that deletes each test's topic repeats a failure under many names.
 const ALIKE_MAX: usize = 3;
 /// Ends the kind of a failure that chaos has injected.
 const CHAOS_MARK: &str = " (chaos)";
 
 /// Returns the notice that suggests `--strict`, if this log line is one.
-pub fn strict_notice_in(line: &[u8]) -> Option<String> {
+pub(super) fn strict_notice_in(line: &[u8]) -> Option<String> {
     let line = std::str::from_utf8(line).ok()?.trim_end().strip_prefix('[')?;
     let line = line.strip_suffix(')')?.strip_suffix(strict_notice::LOGGER)?.strip_suffix(" (")?;
     let text = line.split_once("] ")?.1.strip_prefix("INFO ")?;
@@ -27,17 +27,17 @@ pub fn strict_notice_in(line: &[u8]) -> Option<String> {
 
 /// Returns the value of [`LOG_VARIABLE`] with which the brokers log failed requests and the notice about
 /// `--strict`. The user's entries win.
-pub fn log_levels() -> String {
+pub(super) fn log_levels() -> String {
     format!("{LOGGER}=debug,{}=info,{}", strict_notice::LOGGER, std::env::var(LOG_VARIABLE).unwrap_or_default())
 }
 
 /// Returns the current time in the log's format, which sorts chronologically.
-pub fn now() -> String {
+pub(super) fn now() -> String {
     ottla_base::clock::log_time(chrono::Utc::now()).to_string()
 }
 
 /// Calls `each` with every line of a log, with its line break.
-pub fn read_lines(log: impl Read, mut each: impl FnMut(&[u8])) {
+pub(super) fn read_lines(log: impl Read, mut each: impl FnMut(&[u8])) {
     let mut log = BufReader::new(log);
     let mut line = Vec::new();
     while log.read_until(b'\n', &mut line).is_ok_and(|count| count > 0) {
@@ -48,7 +48,7 @@ pub fn read_lines(log: impl Read, mut each: impl FnMut(&[u8])) {
 
 /// The warnings and failed requests collected from one log.
 #[derive(Debug, Default)]
-pub struct Findings {
+pub(super) struct Findings {
     /// Names the node before each message, if there are several nodes.
     prefix: String,
     /// Lines after this time are ignored, because they concern the shutdown and not the command.
@@ -62,11 +62,11 @@ pub struct Findings {
 }
 
 impl Findings {
-    pub fn of_node(id: u16) -> Findings {
+    pub(super) fn of_node(id: u16) -> Findings {
         Findings { prefix: format!("node {id}: "), ..Findings::default() }
     }
 
-    pub fn note(&mut self, line: &[u8]) {
+    pub(super) fn note(&mut self, line: &[u8]) {
         self.strict_notice = self.strict_notice.take().or_else(|| strict_notice_in(line));
         let line = String::from_utf8_lossy(line);
         let Some((time, text)) = split_line(&line) else { return };
@@ -97,7 +97,7 @@ impl Findings {
 
 /// Returns the report, which is empty if there were no warnings or failed requests. It omits the failures that a
 /// chaos report lists.
-pub fn report(logs: &[&Findings], has_chaos_report: bool) -> String {
+pub(super) fn report(logs: &[&Findings], has_chaos_report: bool) -> String {
     let mut warnings: Vec<_> = logs.iter().flat_map(|log| &log.warnings).collect();
     warnings.sort_by(|a, b| a.0.cmp(&b.0));
     let failed = logs.iter().flat_map(|log| {

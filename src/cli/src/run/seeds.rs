@@ -8,7 +8,7 @@ use std::io::{self, Write};
 
 /// The progress through the seeds. Without `--repeat` there is one seed.
 #[derive(Debug)]
-pub struct Seeds {
+pub(super) struct Seeds {
     pub current: Settings,
     strict: bool,
     first_seed: u32,
@@ -24,7 +24,7 @@ pub struct Seeds {
 }
 
 impl Seeds {
-    pub fn new(first: Settings, strict: bool, repeat: Option<u32>, command_words: usize) -> Seeds {
+    pub(super) fn new(first: Settings, strict: bool, repeat: Option<u32>, command_words: usize) -> Seeds {
         Seeds {
             current: first,
             strict,
@@ -39,26 +39,26 @@ impl Seeds {
         }
     }
 
-    pub fn is_first(&self) -> bool {
+    pub(super) fn is_first(&self) -> bool {
         self.passed == 0
     }
 
-    pub fn have_all_passed(&self) -> bool {
+    pub(super) fn have_all_passed(&self) -> bool {
         self.passed == self.repeat.unwrap_or(1)
     }
 
     /// Prints the seed. This precedes the command, because a job that hangs may be killed before any report.
-    pub fn announce(&self) {
+    pub(super) fn announce(&self) {
         let progress = self.repeat.map(|total| format!(" ({} of {total})", self.passed + 1));
         say(&format!("chaos with seed {}{}", self.current.seed, progress.unwrap_or_default()));
     }
 
-    pub fn command_ended(&mut self, report: Result<ChaosReport, Unavailable>) {
+    pub(super) fn command_ended(&mut self, report: Result<ChaosReport, Unavailable>) {
         (self.report, self.has_command_ended) = (Some(report), true);
     }
 
     /// Prints the full report, unless it was already printed.
-    pub fn show_report(&mut self) {
+    pub(super) fn show_report(&mut self) {
         match self.report.take() {
             Some(Ok(report)) => say(&report.text()),
             Some(Err(error)) => {
@@ -69,7 +69,7 @@ impl Seeds {
     }
 
     /// Reports that the current seed has passed, and moves to the next one.
-    pub fn pass(&mut self) {
+    pub(super) fn pass(&mut self) {
         let seed = self.current.seed;
         let count = self.report.as_ref().and_then(|report| report.as_ref().ok()).map(|report| report.count);
         match count.filter(|_| self.repeat.is_some()) {
@@ -106,7 +106,7 @@ impl Seeds {
     }
 
     /// Reports that the current seed has failed or was interrupted.
-    pub fn stop(&mut self, is_interrupted: bool) {
+    pub(super) fn stop(&mut self, is_interrupted: bool) {
         self.show_report();
         if let Some(total) = self.repeat {
             let verb = if is_interrupted { "interrupted" } else { "failed" };

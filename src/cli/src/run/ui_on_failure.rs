@@ -10,7 +10,7 @@ const VARIABLE: &str = "OTTLA_UI_ON_FAILURE";
 const DEFAULT_TIME: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Args)]
-pub struct UiOnFailure {
+pub(super) struct UiOnFailure {
     /// Keep the web UI open after a failure.
     ///
     /// The broker keeps running until you press Enter or Ctrl-C. The limit is ten minutes, unless you give a value such
@@ -22,13 +22,13 @@ pub struct UiOnFailure {
 
 #[derive(Debug, thiserror::Error)]
 #[error("--ui-on-failure ({VARIABLE}) is {given:?}: expected 1, 0, or a time such as 30s or 5m")]
-pub struct InvalidTime {
+pub(super) struct InvalidTime {
     given: String,
 }
 
 impl UiOnFailure {
     /// Returns the timeout, or `None` if the option is off.
-    pub fn time(&self) -> Result<Option<Duration>, InvalidTime> {
+    pub(super) fn time(&self) -> Result<Option<Duration>, InvalidTime> {
         let variable = || std::env::var_os(VARIABLE).unwrap_or_default().to_string_lossy().into_owned();
         let text = self.ui_on_failure.clone().unwrap_or_else(variable);
         let time = |unit: char, seconds: u64| {
@@ -48,7 +48,7 @@ impl UiOnFailure {
 }
 
 /// Waits for a line on standard input. End of file does not count, because a CI job has no input.
-pub async fn enter() {
+pub(super) async fn enter() {
     let (sender, pressed) = oneshot::channel();
     // The read cannot be cancelled, so it would block the runtime's shutdown if it ran on the blocking pool.
     std::thread::spawn(move || {

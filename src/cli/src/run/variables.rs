@@ -37,7 +37,7 @@ const REGISTRY_ENDINGS: [&str; 4] =
     ["SCHEMAREGISTRYURL", "SCHEMAREGISTRYENDPOINT", "SCHEMAREGISTRYCLIENTENDPOINT", "APICURIOREGISTRYURL"];
 
 #[derive(Clone, Copy, Debug)]
-pub struct Addresses<'a> {
+pub(super) struct Addresses<'a> {
     pub broker: &'a str,
     pub registry: Option<&'a str>,
 }
@@ -53,7 +53,7 @@ enum Change {
 impl Addresses<'_> {
     /// Sets the command's variables, and reports the inherited ones that change. The GitHub action reads those lines.
     /// Values are not printed, because they may contain passwords.
-    pub fn give_to(self, command: &mut Command) {
+    pub(super) fn give_to(self, command: &mut Command) {
         for (name, value) in std::env::vars_os() {
             let text = name.to_string_lossy();
             match self.change_of_variable(&text, &value.to_string_lossy()) {

@@ -13,7 +13,7 @@ const HEADER: &str = "@echo off\r\nrem Made by `ottla tools --link`, which repla
 const COPY_DIR: &str = ".ottla";
 
 /// Creates the files in `dir`. It replaces generated files, but no others, which may be Kafka's own.
-pub fn make(dir: &Path) -> io::Result<()> {
+pub(super) fn make(dir: &Path) -> io::Result<()> {
     let dir = std::path::absolute(dir)?;
     let path_of = |name: &str| dir.join(format!("{name}.bat"));
     let is_generated = |path: &Path| fs::read(path).is_ok_and(|bytes| bytes.starts_with(HEADER.as_bytes()));

@@ -13,7 +13,7 @@ use std::path::Path;
 const HEADER: &str = "#!/bin/sh\n# Made by `ottla tools --link`, which replaces this file.\n";
 
 /// Creates the files in `dir`. It replaces links and generated scripts, but no other files, which may be Kafka's own.
-pub fn make(dir: &Path) -> io::Result<()> {
+pub(super) fn make(dir: &Path) -> io::Result<()> {
     let program = std::env::current_exe()?;
     let paths = |name: &str| [dir.join(name), dir.join(format!("{name}.sh"))];
     if let Some(file) = names().flat_map(paths).find(|path| path.exists() && !is_replaceable(path)) {

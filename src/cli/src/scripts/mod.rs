@@ -18,7 +18,7 @@ const SERVER_STOP: &str = "kafka-server-stop";
 const STORAGE: &str = "kafka-storage";
 
 #[derive(Debug, Args)]
-pub struct ToolsArguments {
+pub(crate) struct ToolsArguments {
     /// Install the tools in this directory.
     ///
     /// Each tool gets a link to this program and a `.sh` script, or a `.bat` file on Windows. Existing links and
@@ -28,13 +28,13 @@ pub struct ToolsArguments {
 }
 
 /// Runs the script that this process was called as, if any.
-pub fn run_if_called() -> Option<ExitCode> {
+pub(crate) fn run_if_called() -> Option<ExitCode> {
     let line: Vec<String> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
     run(&line)
 }
 
 /// Runs the script that `line` invokes, if any. `line` includes the program name.
-pub fn run(line: &[String]) -> Option<ExitCode> {
+pub(crate) fn run(line: &[String]) -> Option<ExitCode> {
     let (name, arguments) = called(line)?;
     Some(match name {
         SERVER_START => server_start::run(&line[0], arguments),
@@ -67,17 +67,17 @@ fn named(word: &str) -> Option<&'static str> {
 }
 
 /// Removes `.sh` from a script's name, and on Windows also `.bat` or `.exe`.
-pub fn without_extension(word: &str) -> String {
+pub(crate) fn without_extension(word: &str) -> String {
     shell::command_name(word.strip_suffix(".sh").unwrap_or(word))
 }
 
 /// Returns the names of all built-in tools.
-pub fn names() -> impl Iterator<Item = &'static str> {
+pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     ottla_kafka_tools::names().chain([SERVER_START, SERVER_STOP, STORAGE])
 }
 
 /// Runs `ottla tools`, which lists the tools or creates links to them.
-pub fn tools(arguments: &ToolsArguments) -> ExitCode {
+pub(crate) fn tools(arguments: &ToolsArguments) -> ExitCode {
     let Some(dir) = &arguments.link else {
         let mut names: Vec<&str> = names().collect();
         names.sort_unstable();

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// Runs `kafka-server-start`. `program` is the first word of the command line.
-pub fn run(program: &str, arguments: &[String]) -> ExitCode {
+pub(super) fn run(program: &str, arguments: &[String]) -> ExitCode {
     let Some((first, rest)) = arguments.split_first() else {
         println!("USAGE: {program} [-daemon] server.properties [--override property=value]*");
         return ExitCode::FAILURE;
@@ -29,14 +29,14 @@ pub fn run(program: &str, arguments: &[String]) -> ExitCode {
     }
 }
 
-pub struct Arguments {
+pub(super) struct Arguments {
     pub file: PathBuf,
     pub overrides: Vec<String>,
 }
 
 impl Arguments {
     /// Parses the arguments. The error is the message to print above the usage table.
-    pub fn read(words: &[String]) -> Result<Arguments, String> {
+    pub(super) fn read(words: &[String]) -> Result<Arguments, String> {
         let wants_help = words.iter().any(|word| word == "--help");
         let (file, rest) = words.split_first().filter(|_| !wants_help).ok_or(SYNTAX.about)?;
         let options = jopt::Options::parse(&SYNTAX, rest).map_err(|exception| exception.message)?;

@@ -37,7 +37,7 @@ enum StopError {
     SendSignal(io::Error),
 }
 
-pub fn run(arguments: &[String]) -> ExitCode {
+pub(super) fn run(arguments: &[String]) -> ExitCode {
     stop(arguments).unwrap_or_else(|reason| fail(&format!("{SERVER_STOP}: {reason}")))
 }
 

@@ -20,7 +20,7 @@ struct Levels {
 }
 
 /// Applies the file's levels, and starts a thread that applies them again whenever they change.
-pub fn follow(path: PathBuf) {
+pub(super) fn follow(path: PathBuf) {
     let mut levels = match read(&path) {
         Ok(levels) => levels,
         Err(why) => {

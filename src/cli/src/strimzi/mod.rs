@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 #[derive(Debug, Args)]
-pub struct PodArguments {
+pub(crate) struct PodArguments {
     /// The directory with the operator's files: server.config, cluster.id, metadata.version and log4j2.properties.
     #[arg(value_name = "DIR")]
     config_dir: PathBuf,
@@ -28,7 +28,7 @@ pub struct PodArguments {
     termination_log: Option<PathBuf>,
 }
 
-pub fn run(arguments: PodArguments) -> ExitCode {
+pub(crate) fn run(arguments: PodArguments) -> ExitCode {
     let PodArguments { config_dir, agent_listener, metrics_listener, termination_log } = arguments;
     let agent_listener = agent_listener.unwrap_or_else(|| "0.0.0.0:8443".to_owned());
     let metrics_listener = metrics_listener.unwrap_or_else(|| "0.0.0.0:9404".to_owned());

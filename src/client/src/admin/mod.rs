@@ -4,7 +4,7 @@ pub mod acls;
 pub mod cluster;
 pub mod configs;
 pub mod credentials;
-pub mod delete_records;
+pub(crate) mod delete_records;
 pub mod elections;
 pub mod features;
 pub mod groups;

@@ -22,7 +22,7 @@ struct Assignable<'a> {
 
 impl Assignor {
     /// Returns the protocol name that JoinGroup uses.
-    pub fn name(self) -> &'static str {
+    pub(super) fn name(self) -> &'static str {
         match self {
             Assignor::Range => "range",
             Assignor::RoundRobin => "roundrobin",
@@ -31,7 +31,7 @@ impl Assignor {
     }
 
     /// Returns each member's partitions, in the order of `members`. `topics` has the partition counts.
-    pub fn assign(self, members: &[Subscription], topics: &BTreeMap<String, usize>) -> Vec<Vec<TopicPartition>> {
+    pub(super) fn assign(self, members: &[Subscription], topics: &BTreeMap<String, usize>) -> Vec<Vec<TopicPartition>> {
         let subscribers_of =
             |topic| (0..members.len()).filter(|member| members[*member].topics.contains(topic)).collect();
         let subscribers: Vec<Vec<usize>> = topics.keys().map(subscribers_of).collect();

@@ -72,13 +72,13 @@ pub(super) struct Fetcher {
 }
 
 impl Fetcher {
-    pub fn new(client: Client, config: Arc<ConsumerConfig>) -> Fetcher {
+    pub(super) fn new(client: Client, config: Arc<ConsumerConfig>) -> Fetcher {
         Fetcher { client, config, partitions: BTreeMap::new(), requests: JoinSet::new(), fetches: BTreeMap::new() }
     }
 
     /// Replaces the assignment. Retained partitions keep their positions. New ones begin at `start`, or with `None` at
     /// the committed offset.
-    pub fn assign(&mut self, partitions: Vec<TopicPartition>, start: Option<Start>) {
+    pub(super) fn assign(&mut self, partitions: Vec<TopicPartition>, start: Option<Start>) {
         let before = std::mem::take(&mut self.partitions);
         self.requests = JoinSet::new();
         for name in partitions {
@@ -88,26 +88,26 @@ impl Fetcher {
     }
 
     /// Assigns partitions to a new fetcher, each with its own start position.
-    pub fn assign_at(&mut self, starts: BTreeMap<TopicPartition, Start>) {
+    pub(crate) fn assign_at(&mut self, starts: BTreeMap<TopicPartition, Start>) {
         for (name, start) in starts {
             self.partitions
                 .insert(name, Partition { state: start.into(), leader: None, in_flight_to: None, unread: None });
         }
     }
 
-    pub fn assigned(&self) -> Vec<TopicPartition> {
+    pub(super) fn assigned(&self) -> Vec<TopicPartition> {
         self.partitions.keys().cloned().collect()
     }
 
-    pub fn set_leaders(&mut self, layout: &Layout) {
+    pub(crate) fn set_leaders(&mut self, layout: &Layout) {
         self.partitions.iter_mut().for_each(|(name, it)| it.leader = layout.leader(name).ok());
     }
 
-    pub fn has_unknown_leaders(&self) -> bool {
+    pub(crate) fn has_unknown_leaders(&self) -> bool {
         self.partitions.values().any(|it| it.leader.is_none())
     }
 
-    pub fn without_position(&self) -> Vec<TopicPartition> {
+    pub(crate) fn without_position(&self) -> Vec<TopicPartition> {
         self.partitions
             .iter()
             .filter(|(_, it)| matches!(it.state, FetchState::Unknown))
@@ -115,7 +115,7 @@ impl Fetcher {
             .collect()
     }
 
-    pub fn init_positions(&mut self, committed: &BTreeMap<TopicPartition, Committed>) -> Result<()> {
+    pub(crate) fn init_positions(&mut self, committed: &BTreeMap<TopicPartition, Committed>) -> Result<()> {
         for (name, it) in self.partitions.iter_mut().filter(|(_, it)| matches!(it.state, FetchState::Unknown)) {
             let committed =
                 committed.get(name).map(|it| FetchState::At(Position { offset: it.offset, epoch: it.leader_epoch }));
@@ -131,7 +131,7 @@ impl Fetcher {
     }
 
     /// Moves the position back, never forward. In-flight fetches are cancelled, because they use the old position.
-    pub fn rewind(&mut self, name: &TopicPartition, offset: i64) {
+    pub(super) fn rewind(&mut self, name: &TopicPartition, offset: i64) {
         if let Some(it) = self.partitions.get_mut(name)
             && matches!(it.state, FetchState::At(position) if position.offset > offset)
         {
@@ -142,7 +142,7 @@ impl Fetcher {
     }
 
     /// Returns the offsets to commit.
-    pub fn positions(&self) -> BTreeMap<TopicPartition, Committed> {
+    pub(super) fn positions(&self) -> BTreeMap<TopicPartition, Committed> {
         let mut positions = BTreeMap::new();
         for (name, it) in &self.partitions {
             if let FetchState::At(Position { offset, epoch }) = it.state {
@@ -153,7 +153,7 @@ impl Fetcher {
     }
 
     /// Passes the fetched records to `visit` until it returns `Break`.
-    pub fn read(&mut self, visit: Visit) -> Result<()> {
+    pub(super) fn read(&mut self, visit: Visit) -> Result<()> {
         for (name, it) in &mut self.partitions {
             if let (Some(unread), FetchState::At(position)) = (&mut it.unread, &mut it.state)
                 && unread.read(name, position, visit)?.is_break()
@@ -166,7 +166,7 @@ impl Fetcher {
     }
 
     /// Sends a request to each leader that has none in flight. All fetched records must have been read.
-    pub fn send_requests(&mut self) {
+    pub(super) fn send_requests(&mut self) {
         let mut idle: Vec<i32> = self
             .partitions
             .values()
@@ -218,7 +218,7 @@ impl Fetcher {
         }
     }
 
-    pub fn on_response(&mut self, node: i32, response: Response) -> Result<()> {
+    pub(super) fn on_response(&mut self, node: i32, response: Response) -> Result<()> {
         let result = match response {
             Response::Offsets(offsets) => self.on_offsets(offsets),
             Response::Records(response) => response.and_then(|response| self.on_records(node, response)),

@@ -49,7 +49,7 @@ pub(super) struct Group {
 }
 
 impl Group {
-    pub fn new(client: Client, config: Arc<ConsumerConfig>) -> Result<Group> {
+    pub(super) fn new(client: Client, config: Arc<ConsumerConfig>) -> Result<Group> {
         let id = config
             .group_id
             .clone()
@@ -72,7 +72,7 @@ impl Group {
     }
 
     /// Whether the member may keep its partitions during a rebalance.
-    pub fn keeps_partitions(&self) -> bool {
+    pub(crate) fn keeps_partitions(&self) -> bool {
         let is_cooperative = self.config.assignors.iter().all(|it| *it == Assignor::CooperativeSticky);
         self.generation().is_some() && (is_cooperative || self.new_protocol.is_some())
     }
@@ -86,7 +86,7 @@ impl Group {
     }
 
     /// Prepares to rejoin after a heartbeat or a join has failed. Returns the error if it is fatal.
-    pub fn recover(&mut self, error: Error) -> Result<()> {
+    pub(super) fn recover(&mut self, error: Error) -> Result<()> {
         match error.code {
             codes::UNKNOWN_MEMBER_ID | codes::FENCED_MEMBER_EPOCH if let Some(heartbeats) = &mut self.new_protocol => {
                 heartbeats.forget_epoch();
@@ -101,7 +101,7 @@ impl Group {
     }
 
     /// Takes part in one rebalance and returns the member's assignment.
-    pub async fn join(&mut self, topics: &[String], owned: &[TopicPartition]) -> Result<Vec<TopicPartition>> {
+    pub(super) async fn join(&mut self, topics: &[String], owned: &[TopicPartition]) -> Result<Vec<TopicPartition>> {
         (self.heartbeats, self.partition_counts) = (JoinSet::new(), BTreeMap::new());
         if let Some(heartbeats) = &mut self.new_protocol {
             let assigned = heartbeats.exchange(topics, owned).await?;
@@ -220,7 +220,7 @@ impl Group {
     }
 
     /// Starts an asynchronous commit. Does nothing while another is in flight, because they could be reordered.
-    pub fn begin_commit(&mut self, offsets: BTreeMap<TopicPartition, Committed>) {
+    pub(super) fn begin_commit(&mut self, offsets: BTreeMap<TopicPartition, Committed>) {
         self.commit.try_join_next();
         if self.commit.is_empty()
             && self.config.commit_interval.is_some()
@@ -232,14 +232,14 @@ impl Group {
         }
     }
 
-    pub async fn commit(&mut self, offsets: BTreeMap<TopicPartition, Committed>) {
+    pub(super) async fn commit(&mut self, offsets: BTreeMap<TopicPartition, Committed>) {
         self.commit.join_next().await;
         self.begin_commit(offsets);
         self.commit.join_next().await;
     }
 
     /// Leaves the group. A static member keeps its assignment, because it is expected to return (KIP-345).
-    pub async fn leave(mut self) {
+    pub(super) async fn leave(mut self) {
         self.heartbeats.abort_all();
         if let Some(heartbeats) = &self.new_protocol {
             heartbeats.leave().await;

@@ -31,7 +31,7 @@ pub(super) struct Heartbeats {
 }
 
 impl Heartbeats {
-    pub fn new(client: Client, config: &ConsumerConfig, group: &str, member: &Member) -> Heartbeats {
+    pub(super) fn new(client: Client, config: &ConsumerConfig, group: &str, member: &Member) -> Heartbeats {
         let request = ConsumerGroupHeartbeatRequest::default()
             .with_group_id(text(group).into())
             .with_member_id(member.id.clone())
@@ -42,17 +42,17 @@ impl Heartbeats {
     }
 
     /// Returns the member epoch, or 0 while the consumer is not a member.
-    pub fn epoch(&self) -> i32 {
+    pub(super) fn epoch(&self) -> i32 {
         self.epoch.load(Ordering::Relaxed)
     }
 
     /// Resets the epoch so that a fenced member rejoins.
-    pub fn forget_epoch(&mut self) {
+    pub(crate) fn forget_epoch(&mut self) {
         self.epoch = Arc::default();
     }
 
     /// Sends the subscription and the owned partitions, and returns the assignment.
-    pub async fn exchange(&mut self, topics: &[String], owned: &[TopicPartition]) -> Result<Vec<TopicPartition>> {
+    pub(super) async fn exchange(&mut self, topics: &[String], owned: &[TopicPartition]) -> Result<Vec<TopicPartition>> {
         let id_of = |name: &str| self.names.iter().find(|(_, known)| known == name).map(|(id, _)| *id);
         let owned = by_topic(owned.iter().map(|it| (it, it.partition))).filter_map(|(name, partitions)| {
             Some(TopicPartitions::default().with_topic_id(id_of(&name)?).with_partitions(partitions))
@@ -80,7 +80,7 @@ impl Heartbeats {
 
     /// Sends heartbeats until a fatal error occurs. Returns REBALANCE_IN_PROGRESS once the assignment differs from
     /// `owned`.
-    pub async fn run(mut self, topics: Vec<String>, owned: Vec<TopicPartition>) -> Error {
+    pub(super) async fn run(mut self, topics: Vec<String>, owned: Vec<TopicPartition>) -> Error {
         loop {
             time::sleep(self.interval).await;
             match self.exchange(&topics, &owned).await {
@@ -115,7 +115,7 @@ impl Heartbeats {
     }
 
     /// Leaves the group. If the request fails, the session timeout removes the member.
-    pub async fn leave(&self) {
+    pub(super) async fn leave(&self) {
         let epoch = if self.request.instance_id.is_some() { STATIC_LEAVE_EPOCH } else { LEAVE_EPOCH };
         let call = self.client.call("consumerGroupHeartbeat", To::Coordinator(&self.request.group_id));
         let _ = call.once().send(&self.request.clone().with_member_epoch(epoch)).await;

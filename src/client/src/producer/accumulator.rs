@@ -39,11 +39,11 @@ pub(super) struct Accumulator {
 }
 
 impl Accumulator {
-    pub fn new(first_partition: usize) -> Accumulator {
+    pub(super) fn new(first_partition: usize) -> Accumulator {
         Accumulator { sticky: first_partition, ..Accumulator::default() }
     }
 
-    pub fn set_leaders(&mut self, leaders: &[Option<Leader>]) {
+    pub(crate) fn set_leaders(&mut self, leaders: &[Option<Leader>]) {
         self.queues.resize_with(self.queues.len().max(leaders.len()), Queue::default);
         for (partition, queue) in self.queues.iter_mut().enumerate() {
             queue.leader = leaders.get(partition).copied().flatten().map(|leader| leader.id);
@@ -52,7 +52,7 @@ impl Accumulator {
     }
 
     /// Appends a record, and returns whether the senders must be woken. The topic's metadata must be known.
-    pub fn append(&mut self, record: Record<'_>, receipt: Receipt, config: &ProducerConfig) -> bool {
+    pub(super) fn append(&mut self, record: Record<'_>, receipt: Receipt, config: &ProducerConfig) -> bool {
         let sticky = self.sticky;
         let partition = self.partition(record.key, receipt.size, config);
         self.memory += receipt.memory();
@@ -61,7 +61,7 @@ impl Accumulator {
     }
 
     /// Chooses the partition of the next record. The topic's metadata must be known.
-    pub fn partition(&mut self, key: Option<&[u8]>, size: usize, config: &ProducerConfig) -> usize {
+    pub(super) fn partition(&mut self, key: Option<&[u8]>, size: usize, config: &ProducerConfig) -> usize {
         match (config.strategy, key) {
             (Strategy::ByKey, Some(key)) => partition_of_key(key, self.queues.len()),
             (Strategy::RoundRobin, _) => self.next_available(),
@@ -92,12 +92,12 @@ impl Accumulator {
     }
 
     /// Closes all open batches, so that they are sent without waiting for `linger.ms`.
-    pub fn close_batches(&mut self) {
+    pub(crate) fn close_batches(&mut self) {
         self.queues.iter_mut().for_each(Queue::close);
     }
 
     /// Returns when the next batch for this broker is ready to send.
-    pub fn due(&self, node: i32, config: &ProducerConfig) -> Option<Instant> {
+    pub(super) fn due(&self, node: i32, config: &ProducerConfig) -> Option<Instant> {
         let queues = self.queues.iter().filter(|queue| queue.leader == Some(node));
         let due = queues.filter_map(|queue| queue.due(config)).map(|(due, _)| due).min();
         due.filter(|_| self.producer.is_some() || !config.is_idempotent)
@@ -105,7 +105,7 @@ impl Accumulator {
 
     /// Takes the batches for one request. Lingering batches are included, except that of the sticky partition, which
     /// would otherwise never fill up.
-    pub fn drain(&mut self, node: i32, config: &ProducerConfig, now: Instant) -> Vec<(BatchRef, Result<Bytes>)> {
+    pub(super) fn drain(&mut self, node: i32, config: &ProducerConfig, now: Instant) -> Vec<(BatchRef, Result<Bytes>)> {
         let (mut batches, mut total) = (Vec::new(), 0);
         if self.due(node, config).is_none() {
             return batches;
@@ -130,7 +130,7 @@ impl Accumulator {
     }
 
     /// Removes the queued batches whose creation time satisfies `is_expired`. Returns their partitions and records.
-    pub fn abandon(&mut self, is_expired: &dyn Fn(Instant) -> bool) -> Vec<(usize, Vec<Receipt>)> {
+    pub(crate) fn abandon(&mut self, is_expired: &dyn Fn(Instant) -> bool) -> Vec<(usize, Vec<Receipt>)> {
         let mut lost = Vec::new();
         for (partition, queue) in self.queues.iter_mut().enumerate() {
             while queue.waiting_since().is_some_and(is_expired) {

@@ -103,7 +103,7 @@ pub(super) struct Queue {
 
 impl Queue {
     /// Appends a record and returns whether it started a new batch.
-    pub fn append(&mut self, record: Record<'_>, receipt: Receipt, batch_size: usize) -> bool {
+    pub(super) fn append(&mut self, record: Record<'_>, receipt: Receipt, batch_size: usize) -> bool {
         let record_fits =
             |batch: &&mut Batch| batch.is_open && batch.builder.uncompressed_size() + receipt.size <= batch_size;
         if let Some(batch) = self.batches.back_mut().filter(record_fits) {
@@ -119,7 +119,7 @@ impl Queue {
     }
 
     /// Closes the last batch, so that it accepts no more records and does not wait for `linger.ms`.
-    pub fn close(&mut self) {
+    pub(super) fn close(&mut self) {
         if let Some(batch) = self.batches.back_mut() {
             batch.is_open = false;
         }
@@ -127,7 +127,7 @@ impl Queue {
 
     /// Returns when the next batch is ready, and its size. Returns `None` if there is none or it must wait for a
     /// response.
-    pub fn due(&self, config: &ProducerConfig) -> Option<(Instant, usize)> {
+    pub(super) fn due(&self, config: &ProducerConfig) -> Option<(Instant, usize)> {
         let next = self.batches.iter().find(|batch| batch.in_flight_to.is_none())?;
         let mut in_flight =
             self.batches.iter().take_while(|batch| batch.was_sent).filter(|batch| batch.in_flight_to.is_some());
@@ -144,17 +144,17 @@ impl Queue {
         Some((due, next.builder.uncompressed_size()))
     }
 
-    pub fn is_backing_off(&self, now: Instant) -> bool {
+    pub(crate) fn is_backing_off(&self, now: Instant) -> bool {
         self.retry.as_ref().is_some_and(|(retry_at, _)| *retry_at > now)
     }
 
     /// Whether this partition has exhausted the epochs of the producer id.
-    pub fn has_exhausted_epochs(&self, producer: ProducerIdAndEpoch) -> bool {
+    pub(crate) fn has_exhausted_epochs(&self, producer: ProducerIdAndEpoch) -> bool {
         self.identity == Some(ProducerIdAndEpoch { epoch: i16::MAX, ..producer })
     }
 
     /// Returns the id and bytes of the batch that is [due](Queue::due). The caller must [complete](Queue::complete) it.
-    pub fn take(
+    pub(super) fn take(
         &mut self,
         producer: Option<ProducerIdAndEpoch>,
         config: &ProducerConfig,
@@ -199,7 +199,7 @@ impl Queue {
         (self.sequence_state, self.next_sequence, self.may_pipeline) = (SequenceState::Valid, 0, false);
     }
 
-    pub fn complete(
+    pub(super) fn complete(
         &mut self,
         id: u64,
         failure: Option<&Error>,
@@ -241,11 +241,11 @@ impl Queue {
     }
 
     /// Returns the creation time of the oldest batch, unless it is in flight.
-    pub fn waiting_since(&self) -> Option<Instant> {
+    pub(super) fn waiting_since(&self) -> Option<Instant> {
         self.batches.front().filter(|batch| batch.in_flight_to.is_none()).map(Batch::created)
     }
 
-    pub fn abandon(&mut self, at: usize) -> Option<Vec<Receipt>> {
+    pub(crate) fn abandon(&mut self, at: usize) -> Option<Vec<Receipt>> {
         let batch = self.batches.remove(at)?;
         if batch.sequence.is_some() && self.sequence_state == SequenceState::Valid {
             self.sequence_state = SequenceState::NeedsNewEpoch;

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-pub struct Received {
+pub(super) struct Received {
     pub node: i32,
     pub api: &'static str,
     pub version: i16,
@@ -33,7 +33,7 @@ pub struct Received {
     body: Bytes,
 }
 
-pub enum Reply {
+pub(super) enum Reply {
     Usual,
     Body(Bytes),
     /// Bytes that are sent without a size prefix or header.
@@ -43,18 +43,18 @@ pub enum Reply {
 }
 
 impl Received {
-    pub fn request<R: Request>(&self) -> R {
+    pub(super) fn request<R: Request>(&self) -> R {
         R::decode(&mut self.body.clone(), self.version).unwrap()
     }
 
-    pub fn reply(&self, response: impl Encodable) -> Reply {
+    pub(super) fn reply(&self, response: impl Encodable) -> Reply {
         let mut body = BytesMut::new();
         response.encode(&mut body, self.version).unwrap();
         Reply::Body(body.freeze())
     }
 
     /// Builds a Produce response with the error code that `append` returns for each partition and batch.
-    pub fn produced(&self, mut append: impl FnMut(usize, &Bytes) -> i16) -> Reply {
+    pub(super) fn produced(&self, mut append: impl FnMut(usize, &Bytes) -> i16) -> Reply {
         let request: ProduceRequest = self.request();
         let results = request.topic_data[0].partition_data.iter().map(|data| {
             let code = append(data.index as usize, data.records.as_ref().unwrap());
@@ -70,7 +70,7 @@ impl Received {
 }
 
 #[derive(Clone, Default)]
-pub struct Partition {
+pub(super) struct Partition {
     pub leader: i32,
     pub batches: Vec<(BatchHeader, Bytes)>,
     pub aborted: Vec<AbortedTransaction>,
@@ -78,14 +78,14 @@ pub struct Partition {
 }
 
 impl Partition {
-    pub fn push(&mut self, batch: &[u8]) {
+    pub(super) fn push(&mut self, batch: &[u8]) {
         let end = self.batches.last().map_or(0, |(header, _)| header.next_offset());
         let batch = BatchPatch::new(batch).unwrap().base_offset(end).apply(batch);
         self.batches.push((BatchHeader::parse(&batch).unwrap(), batch));
     }
 
     /// Appends a batch with Kafka's sequence checks for a single idempotent producer.
-    pub fn append(&mut self, node: i32, batch: &[u8]) -> i16 {
+    pub(super) fn append(&mut self, node: i32, batch: &[u8]) -> i16 {
         let new = BatchHeader::parse(batch).unwrap();
         let numbers = |it: &BatchHeader| (it.producer_epoch, it.base_sequence, it.last_sequence());
         let expected =
@@ -101,7 +101,7 @@ impl Partition {
     }
 
     /// Returns the record values, decoded as numbers.
-    pub fn values(&self) -> Vec<u64> {
+    pub(super) fn values(&self) -> Vec<u64> {
         let mut values = Vec::new();
         for (header, batch) in &self.batches {
             let payload = decompress(header.compression().unwrap(), &batch[RECORDS_OFFSET..], 1 << 20).unwrap();
@@ -115,7 +115,7 @@ impl Partition {
 }
 
 #[derive(Default)]
-pub struct MockCluster {
+pub(super) struct MockCluster {
     ports: Vec<i32>,
     pub partitions: Vec<Partition>,
     /// The broker that acts as both controller and coordinator.
@@ -124,11 +124,11 @@ pub struct MockCluster {
 }
 
 impl MockCluster {
-    pub fn all(&self, api: &str) -> Vec<&Received> {
+    pub(super) fn all(&self, api: &str) -> Vec<&Received> {
         self.received.iter().filter(|received| received.api == api).collect()
     }
 
-    pub fn usual(&mut self, received: &Received) -> Reply {
+    pub(super) fn usual(&mut self, received: &Received) -> Reply {
         match received.api {
             "ApiVersions" => received.reply(api_versions(|api| api.max_version)),
             "Metadata" => received.reply(self.metadata()),
@@ -231,14 +231,14 @@ impl MockCluster {
     }
 }
 
-pub fn api_versions(max: fn(&Api) -> i16) -> ApiVersionsResponse {
+pub(super) fn api_versions(max: fn(&Api) -> i16) -> ApiVersionsResponse {
     let api_keys =
         APIS.iter().map(|api| ApiVersion { api_key: api.key, min_version: 0, max_version: max(api) }).collect();
     ApiVersionsResponse { api_keys, ..Default::default() }
 }
 
 /// Builds a response that makes the caller the only member, with the id `me`.
-pub fn joined(received: &Received) -> JoinGroupResponse {
+pub(super) fn joined(received: &Received) -> JoinGroupResponse {
     let mut request: JoinGroupRequest = received.request();
     let protocol = request.protocols.remove(0);
     JoinGroupResponse::default()
@@ -258,7 +258,7 @@ pub fn joined(received: &Received) -> JoinGroupResponse {
 
 /// Scripts a broker that supports only Kafka 4's minimum versions, and rejects a newer ApiVersions without listing
 /// them.
-pub fn oldest(received: &Received, _: &mut MockCluster) -> Reply {
+pub(super) fn oldest(received: &Received, _: &mut MockCluster) -> Reply {
     match (received.api, received.version) {
         ("ApiVersions", 0) => received.reply(api_versions(|api| api.min_version)),
         ("ApiVersions", _) => Reply::Body(Bytes::from_static(&[0, 35, 0, 0, 0, 0])),
@@ -267,14 +267,14 @@ pub fn oldest(received: &Received, _: &mut MockCluster) -> Reply {
 }
 
 #[derive(Clone)]
-pub struct Brokers {
+pub(super) struct Brokers {
     pub cluster: Arc<Mutex<MockCluster>>,
     script: Arc<Mutex<dyn FnMut(&Received, &mut MockCluster) -> Reply + Send>>,
 }
 
 impl Brokers {
     /// Starts the brokers, which stop with the test's runtime.
-    pub async fn start(
+    pub(super) async fn start(
         partitions: usize,
         script: impl FnMut(&Received, &mut MockCluster) -> Reply + Send + 'static,
     ) -> Brokers {
@@ -288,14 +288,14 @@ impl Brokers {
         brokers
     }
 
-    pub fn properties(&self, more: &str) -> Properties {
+    pub(super) fn properties(&self, more: &str) -> Properties {
         super::properties(&format!(
             "bootstrap.servers=127.0.0.1:{} retry.backoff.max.ms=1 {more}",
             self.cluster.lock().ports[0]
         ))
     }
 
-    pub async fn listen(self, node: i32, listener: TcpListener) {
+    pub(super) async fn listen(self, node: i32, listener: TcpListener) {
         while let Ok((stream, _)) = listener.accept().await {
             tokio::spawn(self.clone().serve(node, stream));
         }

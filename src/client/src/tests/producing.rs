@@ -32,7 +32,7 @@ async fn produce(brokers: &Brokers, properties: &str, count: u64) -> BTreeMap<u6
 }
 
 /// Returns the values of all partitions, and asserts that each partition is in order.
-pub fn written(brokers: &Brokers) -> Vec<u64> {
+pub(super) fn written(brokers: &Brokers) -> Vec<u64> {
     let logs = Vec::from_iter(brokers.cluster.lock().partitions.iter().map(|it| it.values()));
     assert!(logs.iter().all(|log| log.is_sorted()), "{logs:?}");
     let mut all = logs.concat();
@@ -41,7 +41,7 @@ pub fn written(brokers: &Brokers) -> Vec<u64> {
 }
 
 /// Injects leader changes, lost requests and responses, and errors before or after a batch is written.
-pub fn random_faults(seed: u64, rejection: i16) -> impl FnMut(&Received, &mut MockCluster) -> Reply {
+pub(crate) fn random_faults(seed: u64, rejection: i16) -> impl FnMut(&Received, &mut MockCluster) -> Reply {
     let mut rng = Rng::from_seed(seed);
     move |received, cluster| match rng.below(25) {
         _ if received.api != "Produce" => Reply::Usual,

@@ -71,7 +71,7 @@ struct Run<'a> {
 }
 
 /// Balances the cluster, removes the throttles, and returns the exit code.
-pub async fn execute(
+pub(super) async fn execute(
     client: &Client,
     options: &Options,
     policy: Policy,

@@ -14,16 +14,16 @@ const MARK: &str = "00";
 const NO_BROKER: i32 = i32::MAX;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Side {
+pub(super) enum Side {
     Follower,
     Leader,
 }
 
 impl Side {
-    pub const BOTH: [Side; 2] = [Side::Follower, Side::Leader];
+    pub(super) const BOTH: [Side; 2] = [Side::Follower, Side::Leader];
 
     /// The broker setting for the throttle rate.
-    pub fn rate_setting(self) -> &'static str {
+    pub(crate) fn rate_setting(self) -> &'static str {
         match self {
             Side::Follower => "follower.replication.throttled.rate",
             Side::Leader => "leader.replication.throttled.rate",
@@ -31,7 +31,7 @@ impl Side {
     }
 
     /// The topic setting that lists the throttled replicas.
-    pub fn list_setting(self) -> &'static str {
+    pub(crate) fn list_setting(self) -> &'static str {
         match self {
             Side::Follower => "follower.replication.throttled.replicas",
             Side::Leader => "leader.replication.throttled.replicas",
@@ -39,19 +39,19 @@ impl Side {
     }
 }
 
-pub fn rate(bytes_per_second: u64) -> String {
+pub(super) fn rate(bytes_per_second: u64) -> String {
     format!("{MARK}{bytes_per_second}")
 }
 
-pub fn is_own_rate(value: &str) -> bool {
+pub(crate) fn is_own_rate(value: &str) -> bool {
     unmarked(value).is_some_and(|rate| rate > 0)
 }
 
-pub fn entry(partition: i32, broker: i32) -> String {
+pub(super) fn entry(partition: i32, broker: i32) -> String {
     format!("{MARK}{partition}:{MARK}{broker}")
 }
 
-pub fn claim(run: i32) -> String {
+pub(super) fn claim(run: i32) -> String {
     entry(run, NO_BROKER)
 }
 
@@ -69,34 +69,34 @@ fn parse(entry: &str) -> Option<(i32, i32)> {
 
 /// A topic's list of throttled leader or follower replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct List(Vec<String>);
+pub(crate) struct List(Vec<String>);
 
 impl List {
-    pub fn of(value: &str) -> List {
+    pub(crate) fn of(value: &str) -> List {
         List(value.split(',').map(str::trim).filter(|it| !it.is_empty()).map(str::to_owned).collect())
     }
 
     /// Whether the list is the wildcard `*`, which cannot be combined with other entries.
-    pub fn is_all(&self) -> bool {
+    pub(crate) fn is_all(&self) -> bool {
         self.0.iter().any(|it| it == "*")
     }
 
-    pub fn has_user_entries(&self) -> bool {
+    pub(crate) fn has_user_entries(&self) -> bool {
         self.0.iter().any(|it| parse(it).is_none())
     }
 
     /// Returns the partition and the broker of each replica that any run of this command has throttled.
-    pub fn own(&self) -> impl Iterator<Item = (i32, i32)> {
+    pub(crate) fn own(&self) -> impl Iterator<Item = (i32, i32)> {
         self.0.iter().filter_map(|it| parse(it)).filter(|(_, broker)| *broker != NO_BROKER)
     }
 
     /// Returns the ids of the runs that have a claim, oldest first.
-    pub fn claims(&self) -> impl Iterator<Item = i32> {
+    pub(crate) fn claims(&self) -> impl Iterator<Item = i32> {
         self.0.iter().filter_map(|it| parse(it)).filter(|(_, broker)| *broker == NO_BROKER).map(|(run, _)| run)
     }
 
     /// Returns the sequence of changes that makes this command's entries equal to `wanted`. Claims are kept.
-    pub fn changes_to(&self, wanted: &BTreeSet<(i32, i32)>) -> Vec<Change> {
+    pub(crate) fn changes_to(&self, wanted: &BTreeSet<(i32, i32)>) -> Vec<Change> {
         if self.is_all() {
             return Vec::new();
         }
@@ -113,7 +113,7 @@ impl List {
     }
 
     /// Returns the change that removes all of this command's entries and claims.
-    pub fn sweep(&self) -> Option<Change> {
+    pub(crate) fn sweep(&self) -> Option<Change> {
         self.without(self.0.iter().filter(|it| parse(it).is_some()).cloned().collect())
     }
 

@@ -24,7 +24,7 @@ const SIZES_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reads the entire cluster. An unresponsive broker is retried until it responds, is fenced, or the API timeout
 /// expires.
-pub async fn snapshot(client: &Client) -> Result<Snapshot> {
+pub(crate) async fn snapshot(client: &Client) -> Result<Snapshot> {
     let (deadline, mut backoff) = (client.deadline(), Backoff::new(client.config()));
     loop {
         match attempt(client).await {
@@ -154,7 +154,7 @@ async fn hidden(client: &Client, names: &[String]) -> Result<usize> {
 }
 
 /// Reads the watched partitions and all that are being reassigned. The view has no sizes.
-pub async fn view(
+pub(crate) async fn view(
     client: &Client,
     snapshot: &Snapshot,
     mut watched: BTreeSet<TopicPartition>,
@@ -213,7 +213,7 @@ async fn describe(
 }
 
 /// Reads the sizes of new replicas and their leaders. Brokers that do not respond are omitted.
-pub async fn sizes(client: &Client, view: &View) -> Sizes {
+pub(crate) async fn sizes(client: &Client, view: &View) -> Sizes {
     let mut sizes = Sizes::new();
     let mut asked: BTreeMap<i32, BTreeSet<TopicPartition>> = BTreeMap::new();
     for (partition, reassignment) in &view.reassignments {

@@ -19,7 +19,7 @@ struct Load {
 }
 
 /// Formats a table of each broker's load before and after the plan.
-pub fn table(snapshot: &Snapshot, proposal: &Proposal, drain: &BTreeSet<i32>) -> Vec<String> {
+pub(super) fn table(snapshot: &Snapshot, proposal: &Proposal, drain: &BTreeSet<i32>) -> Vec<String> {
     let tasks: BTreeMap<&TopicPartition, &Task> = proposal.tasks.iter().map(|it| (&it.partition, it)).collect();
     let live = snapshot.live();
     let mut loads: BTreeMap<i32, [Load; 2]> = BTreeMap::new();
@@ -68,7 +68,7 @@ fn state(broker: &Broker) -> String {
 }
 
 /// Summarises the copies, bytes and leader changes of the plan.
-pub fn summary(snapshot: &Snapshot, proposal: &Proposal) -> Vec<String> {
+pub(super) fn summary(snapshot: &Snapshot, proposal: &Proposal) -> Vec<String> {
     let tasks = &proposal.tasks;
     let copies: usize = tasks.iter().map(|it| it.adding().count()).sum();
     let leaders = tasks.iter().filter(|it| it.to.first().copied() != it.leader).count();
@@ -103,7 +103,7 @@ fn note(note: &Note) -> String {
 }
 
 /// Lists the goals that the plan does not meet, with the reasons.
-pub fn shortfalls(snapshot: &Snapshot, proposal: &Proposal, drain: &BTreeSet<i32>) -> Vec<String> {
+pub(crate) fn shortfalls(snapshot: &Snapshot, proposal: &Proposal, drain: &BTreeSet<i32>) -> Vec<String> {
     let mut lines = Vec::new();
     for ((broker, reason), partitions) in &proposal.undrained {
         lines.push(format!("Broker {broker} cannot be drained of {}: {reason}.", some_of(partitions)));
@@ -129,7 +129,7 @@ pub fn shortfalls(snapshot: &Snapshot, proposal: &Proposal, drain: &BTreeSet<i32
     lines
 }
 
-pub fn skipped_partitions(skipped: &BTreeMap<TopicPartition, SkipReason>) -> Vec<String> {
+pub(crate) fn skipped_partitions(skipped: &BTreeMap<TopicPartition, SkipReason>) -> Vec<String> {
     let mut by_reason: BTreeMap<String, Vec<&TopicPartition>> = BTreeMap::new();
     for (partition, why) in skipped {
         by_reason.entry(why.to_string()).or_default().push(partition);
@@ -138,7 +138,7 @@ pub fn skipped_partitions(skipped: &BTreeMap<TopicPartition, SkipReason>) -> Vec
 }
 
 /// Formats the plan for `kafka-reassign-partitions`, with one line per partition.
-pub fn json(proposal: &Proposal) -> String {
+pub(super) fn json(proposal: &Proposal) -> String {
     let mut changes: Vec<&Task> = proposal.tasks.iter().filter(|it| it.from != it.to).collect();
     changes.sort_by(|a, b| a.partition.cmp(&b.partition));
     let line = |Task { partition, to, .. }: &Task| {
@@ -151,14 +151,14 @@ pub fn json(proposal: &Proposal) -> String {
 
 /// Rate-limits progress lines. Lines are never overwritten, so a log file shows the same as a terminal.
 #[derive(Debug, Default)]
-pub struct Ticker {
+pub(crate) struct Ticker {
     last: Option<(Progress, u64)>,
     reported: BTreeSet<Wait>,
     reported_ms: u64,
 }
 
 impl Ticker {
-    pub fn lines(&mut self, moves: &Moves, now_ms: u64) -> Vec<String> {
+    pub(crate) fn lines(&mut self, moves: &Moves, now_ms: u64) -> Vec<String> {
         let mut lines = Vec::new();
         let progress = moves.progress();
         let is_due = self.last.is_none_or(|(last, at_ms)| {

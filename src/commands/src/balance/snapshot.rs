@@ -9,7 +9,7 @@ use ottla_client::admin::reassignments::Reassignment;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Debug)]
-pub struct Snapshot {
+pub(super) struct Snapshot {
     /// The registered brokers, and any others that appear in a replica list.
     pub brokers: BTreeMap<i32, Broker>,
     pub topics: BTreeMap<String, Topic>,
@@ -21,7 +21,7 @@ pub struct Snapshot {
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct Broker {
+pub(super) struct Broker {
     pub rack: Option<String>,
     pub is_alive: bool,
     /// Whether the broker is known to be unregistered. This is always false on Kafka 3, which does not report it.
@@ -31,13 +31,13 @@ pub struct Broker {
 }
 
 #[derive(Clone, Debug)]
-pub struct Topic {
+pub(super) struct Topic {
     pub authorized: Authorized,
     pub partition_count: usize,
 }
 
 #[derive(Clone, Debug)]
-pub struct Partition {
+pub(super) struct Partition {
     pub name: TopicPartition,
     pub seen: PartitionState,
     pub reassignment: Option<Reassignment>,
@@ -47,7 +47,7 @@ pub struct Partition {
 
 /// The tasks of a plan, and the goals that it cannot meet.
 #[derive(Clone, Debug, Default)]
-pub struct Proposal {
+pub(super) struct Proposal {
     /// The tasks, most urgent first. A running reassignment also has a task, so that the command waits for it.
     pub tasks: Vec<Task>,
     /// For each broker that cannot be drained and each reason, the partitions that stay.
@@ -62,11 +62,11 @@ pub struct Proposal {
 impl Broker {
     /// Whether the broker has a cordoned log directory and no usable one. The controller rejects every assignment that
     /// includes a cordoned broker, even for a replica that is already there.
-    pub fn is_cordoned(&self) -> bool {
+    pub(crate) fn is_cordoned(&self) -> bool {
         self.volumes.iter().any(|it| it.is_cordoned) && self.open_volumes().next().is_none()
     }
 
-    pub fn offline_dirs(&self) -> usize {
+    pub(crate) fn offline_dirs(&self) -> usize {
         self.volumes.iter().filter(|it| it.dir.error.is_some()).count()
     }
 
@@ -107,12 +107,12 @@ const SHARED_FREE_BYTES_MIN: i128 = 1 << 30;
 
 impl Partition {
     /// Returns the current replicas, or the target of a running reassignment.
-    pub fn replicas(&self) -> Vec<i32> {
+    pub(super) fn replicas(&self) -> Vec<i32> {
         self.reassignment.as_ref().map_or_else(|| self.seen.replicas.clone(), target_of)
     }
 
     /// Returns the number of bytes that a new replica must copy.
-    pub fn size_bytes(&self) -> u64 {
+    pub(crate) fn size_bytes(&self) -> u64 {
         let largest = || self.sizes.iter().map(|(_, size)| *size).max();
         self.seen.leader.and_then(|id| self.size_on(id)).or_else(largest).unwrap_or(0)
     }
@@ -123,12 +123,12 @@ impl Partition {
 }
 
 impl Snapshot {
-    pub fn live(&self) -> BTreeSet<i32> {
+    pub(super) fn live(&self) -> BTreeSet<i32> {
         self.brokers.iter().filter(|(_, it)| it.is_alive).map(|(id, _)| *id).collect()
     }
 
     /// Plans the tasks for this snapshot. Partitions in `skipped` do not change.
-    pub fn propose(
+    pub(crate) fn propose(
         &self,
         drain: &BTreeSet<i32>,
         policy: Policy,
@@ -288,7 +288,7 @@ impl Snapshot {
 
 impl Proposal {
     /// Whether the plan completes the drain, and balances the cluster if that was requested.
-    pub fn is_complete(&self, drain: &BTreeSet<i32>, policy: Policy) -> bool {
+    pub(crate) fn is_complete(&self, drain: &BTreeSet<i32>, policy: Policy) -> bool {
         let is_drain_only = !drain.is_empty() && !policy.rebalance;
         self.undrained.is_empty() && (self.too_full.is_empty() || is_drain_only)
     }

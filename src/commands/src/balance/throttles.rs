@@ -26,7 +26,7 @@ const SWEEPS_MAX: usize = 5;
 const CLAIM_MISSING_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Claim {
+pub(super) enum Claim {
     Held,
     /// The claim has been written but not yet read back.
     Pending,
@@ -35,7 +35,7 @@ pub enum Claim {
 }
 
 #[derive(Debug)]
-pub struct Throttles {
+pub(crate) struct Throttles {
     client: Client,
     rate: Option<u64>,
     has_default_rates: bool,
@@ -57,7 +57,7 @@ pub struct Throttles {
 
 impl Throttles {
     /// Reads the throttled replicas of all topics, and changes nothing.
-    pub async fn open(client: &Client, snapshot: &Snapshot, rate: Option<u64>) -> Result<Throttles> {
+    pub(crate) async fn open(client: &Client, snapshot: &Snapshot, rate: Option<u64>) -> Result<Throttles> {
         let mut throttles = Throttles {
             client: client.clone(),
             rate,
@@ -78,11 +78,11 @@ impl Throttles {
     }
 
     /// Whether another run is in progress or was killed.
-    pub fn has_earlier_run(&self) -> bool {
+    pub(crate) fn has_earlier_run(&self) -> bool {
         !self.earlier.is_empty()
     }
 
-    pub async fn read_all(&mut self, snapshot: &Snapshot) -> Result<()> {
+    pub(crate) async fn read_all(&mut self, snapshot: &Snapshot) -> Result<()> {
         let usable =
             snapshot.topics.iter().filter(|(_, topic)| CONFIGURE.iter().all(|it| topic.authorized.allows(*it)));
         self.topics = usable.map(|(name, _)| name.clone()).collect();
@@ -94,7 +94,7 @@ impl Throttles {
     }
 
     /// Describes the user's throttles that affect the moves. Precondition: all lists were just read.
-    pub async fn describe_user_throttles(&self, live: &BTreeSet<i32>) -> Result<Vec<String>> {
+    pub(crate) async fn describe_user_throttles(&self, live: &BTreeSet<i32>) -> Result<Vec<String>> {
         let mut sentences = Vec::new();
         let listed = self.lists.iter().filter(|(_, list)| list.has_user_entries());
         let listed: BTreeSet<_> = listed.map(|((topic, _), _)| topic).collect();
@@ -115,7 +115,7 @@ impl Throttles {
     }
 
     /// Rereads the lists that this command has written to, and writes this run's claim if it is missing.
-    pub async fn claim(&mut self) -> Result<Claim> {
+    pub(crate) async fn claim(&mut self) -> Result<Claim> {
         let marked = self.lists.iter().filter(|(_, list)| list.sweep().is_some());
         let topics: BTreeSet<_> = marked.map(|((topic, _), _)| topic.clone()).collect();
         self.lists = self.read(&Vec::from_iter(topics)).await?;
@@ -167,7 +167,7 @@ impl Throttles {
     }
 
     /// Returns the new replicas that any run of this command has throttled.
-    pub fn marked(&self) -> BTreeSet<(TopicPartition, i32)> {
+    pub(crate) fn marked(&self) -> BTreeSet<(TopicPartition, i32)> {
         let mut marked = BTreeSet::new();
         for ((topic, _), list) in self.lists.iter().filter(|((_, side), _)| *side == Side::Follower) {
             marked.extend(list.own().map(|(index, broker)| (TopicPartition::new(topic, index), broker)));
@@ -176,7 +176,7 @@ impl Throttles {
     }
 
     /// Throttles these replicas, and no others.
-    pub async fn set(&mut self, mut wanted: BTreeSet<Throttled>) -> Result<()> {
+    pub(crate) async fn set(&mut self, mut wanted: BTreeSet<Throttled>) -> Result<()> {
         match self.rate {
             None => wanted.clear(),
             Some(rate) if !wanted.is_subset(&self.rates_checked_for) => self.set_rates(rate, &wanted).await?,
@@ -222,7 +222,7 @@ impl Throttles {
 
     /// Replaces an earlier run's rate with this run's, or removes it. The rate also applies to replicas that the user
     /// has listed, so it matters even if this run throttles nothing.
-    pub async fn take_over_rates(&self, live: &BTreeSet<i32>) -> Result<()> {
+    pub(crate) async fn take_over_rates(&self, live: &BTreeSet<i32>) -> Result<()> {
         let change = self.rate.map_or(Change::Delete, |rate| Change::Set(marks::rate(rate)));
         self.change_own_rates(live, &change).await.map(drop)
     }
@@ -243,7 +243,7 @@ impl Throttles {
     }
 
     /// Removes the throttles and claims of all runs, unless a later run is in charge. Returns whether there were any.
-    pub async fn sweep(&mut self, live: &BTreeSet<i32>) -> Result<bool> {
+    pub(crate) async fn sweep(&mut self, live: &BTreeSet<i32>) -> Result<bool> {
         for sweep in 0..SWEEPS_MAX {
             self.lists = self.read(&self.topics).await?;
             let last = self.lists.values().flat_map(List::claims).last();
@@ -266,7 +266,7 @@ impl Throttles {
     }
 
     /// Whether this run sets its rate on each broker, in which case a broker that is down keeps it after the cleanup.
-    pub fn has_rates_by_broker(&self) -> bool {
+    pub(crate) fn has_rates_by_broker(&self) -> bool {
         !self.has_default_rates && self.rate.is_some()
     }
 
@@ -320,7 +320,7 @@ impl Throttles {
 }
 
 /// The permissions that throttling requires on the cluster and on each topic.
-pub const CONFIGURE: [Operation; 2] = [Operation::DescribeConfigs, Operation::AlterConfigs];
+pub(crate) const CONFIGURE: [Operation; 2] = [Operation::DescribeConfigs, Operation::AlterConfigs];
 
 fn all_brokers() -> Resource {
     Resource { kind: Kind::Broker, name: String::new() }

@@ -14,12 +14,12 @@ const VERSIONS_MAX: usize = 10_000;
 const TEXT_BYTES_MAX: usize = 64 << 20;
 /// How many subjects are copied for an id that the topic's own subject does not have.
 const SUBJECTS_PER_ID_MAX: usize = 20;
-pub const DELETED: (&str, &str) = ("deleted", "true");
+pub(crate) const DELETED: (&str, &str) = ("deleted", "true");
 
 /// A subject, qualified with its context, and a version.
-pub type VersionKey = (String, i64);
+pub(super) type VersionKey = (String, i64);
 
-pub struct Version {
+pub(super) struct Version {
     pub id: i64,
     /// The registry's response.
     pub entry: Value,
@@ -34,7 +34,7 @@ struct Subject {
     compatibility: Option<String>,
 }
 
-pub struct Catalog {
+pub(super) struct Catalog {
     pub lookups: Lookups,
     subjects: BTreeMap<String, Subject>,
     pub versions: BTreeMap<VersionKey, Version>,
@@ -46,7 +46,7 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    pub fn new(registry: Registry) -> Catalog {
+    pub(super) fn new(registry: Registry) -> Catalog {
         Catalog {
             lookups: Lookups::new(registry),
             subjects: BTreeMap::new(),
@@ -58,7 +58,7 @@ impl Catalog {
     }
 
     /// Adds all versions of these subjects, as far as they exist and the user may read them.
-    pub async fn add_subjects(&mut self, subjects: &[String]) -> Result<()> {
+    pub(crate) async fn add_subjects(&mut self, subjects: &[String]) -> Result<()> {
         let lookups = &self.lookups;
         let requests = stream::iter(subjects)
             .map(|it| async move { if_allowed(lookups.get(&["subjects", it, "versions"], &[DELETED]).await) });
@@ -86,7 +86,7 @@ impl Catalog {
     }
 
     /// Prepares for [`Catalog::add_id`] with these scopes and ids.
-    pub async fn prefetch_ids(&self, ids: impl Iterator<Item = (String, i64)>) {
+    pub(crate) async fn prefetch_ids(&self, ids: impl Iterator<Item = (String, i64)>) {
         let foreseen = ids.flat_map(|(scope, id)| {
             let (id, scope) = (id.to_string(), ("subject", scope.as_str()));
             [
@@ -99,7 +99,7 @@ impl Catalog {
 
     /// Adds the schema with this id, and returns it if it exists. `scope` is the subject or context in which the id is
     /// looked up first, and `own` is the topic's subject.
-    pub async fn add_id(&mut self, id: i64, scope: Option<&str>, own: &str) -> Result<Option<Value>> {
+    pub(crate) async fn add_id(&mut self, id: i64, scope: Option<&str>, own: &str) -> Result<Option<Value>> {
         let number = id.to_string();
         let mut query = Vec::from_iter(scope.map(|scope| ("subject", scope)));
         let mut entry = self.lookups.get(&["schemas", "ids", &number], &query).await?;
@@ -142,7 +142,7 @@ impl Catalog {
 
     /// Adds what the other copied contexts have under each borrowed id. The registry that loads the copy would take a
     /// gap there for a deleted schema, and reject a deserializer's request for that id as ambiguous.
-    pub async fn fill_gaps(&mut self) -> Result<()> {
+    pub(crate) async fn fill_gaps(&mut self) -> Result<()> {
         for (context, id) in gaps(&self.versions, &self.borrowed_ids) {
             let path = ["schemas", "ids", &id.to_string(), "versions"];
             // No record needs this schema, so the user may have no permission to read it.
@@ -239,7 +239,7 @@ async fn live_versions(lookups: &Lookups, subject: &str) -> Result<Vec<i64>> {
 }
 
 /// Turns a missing permission into `None`, for something that the records do not need.
-pub fn if_allowed<T>(outcome: Result<T>) -> Result<Option<T>> {
+pub(crate) fn if_allowed<T>(outcome: Result<T>) -> Result<Option<T>> {
     match outcome {
         Err(CopyError::RegistryDenied { .. }) => Ok(None),
         outcome => outcome.map(Some),
@@ -260,7 +260,7 @@ fn gaps(versions: &BTreeMap<VersionKey, Version>, ids: &BTreeSet<i64>) -> Vec<(S
 }
 
 /// Sorts versions so that each follows its references and, where possible, the earlier versions of its subject.
-pub fn in_load_order(versions: &BTreeMap<VersionKey, Version>) -> Result<Vec<(&VersionKey, &Version)>> {
+pub(crate) fn in_load_order(versions: &BTreeMap<VersionKey, Version>) -> Result<Vec<(&VersionKey, &Version)>> {
     let (mut left, mut ordered) = (BTreeMap::from_iter(versions), Vec::new());
     while let Some((&first, _)) = left.first_key_value() {
         let mut ready = left
@@ -280,7 +280,7 @@ pub fn in_load_order(versions: &BTreeMap<VersionKey, Version>) -> Result<Vec<(&V
     Ok(ordered)
 }
 
-pub fn items(list: &Value) -> impl Iterator<Item = &Value> {
+pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 

@@ -22,7 +22,7 @@ const OFFSET_BYTES_GUESS: usize = 64;
 const EXTENSIONS_MAX: usize = 10;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Purpose {
+pub(crate) enum Purpose {
     /// Reads only the first batches.
     Sample,
     /// Reads to find the start or end of the slice.
@@ -32,7 +32,7 @@ pub enum Purpose {
 
 /// What the responses have shown about a partition.
 #[derive(Default)]
-pub struct Observed {
+pub(super) struct Observed {
     offset_bytes: Option<usize>,
     /// The size that a request needs to get a complete batch.
     batch_bytes: usize,
@@ -41,7 +41,7 @@ pub struct Observed {
     pub extensions: usize,
 }
 
-pub struct Cursor<'a> {
+pub(crate) struct Cursor<'a> {
     pub partition: &'a mut Partition,
     pub left: Range<i64>,
     pub purpose: Purpose,
@@ -54,24 +54,24 @@ pub struct Cursor<'a> {
 }
 
 impl<'a> Cursor<'a> {
-    pub fn new(left: Range<i64>, partition: &'a mut Partition, purpose: Purpose) -> Cursor<'a> {
+    pub(crate) fn new(left: Range<i64>, partition: &'a mut Partition, purpose: Purpose) -> Cursor<'a> {
         Cursor { partition, left, purpose, is_in_flight: false, deadline: None, has_skipped: false, required_end: 0 }
     }
 
     /// Estimates the size of the remaining range, because a request cannot name an end offset.
-    pub fn wanted_bytes(&self) -> usize {
+    pub(crate) fn wanted_bytes(&self) -> usize {
         let Observed { offset_bytes, batch_bytes, .. } = self.partition.observed;
         let offsets = if self.purpose == Purpose::Sample { 0 } else { self.left.end.abs_diff(self.left.start) };
         let bytes = (offsets as usize).saturating_mul(offset_bytes.unwrap_or(OFFSET_BYTES_GUESS));
         bytes.saturating_add(bytes / 8).saturating_add(batch_bytes).max(REQUEST_BYTES_MIN)
     }
 
-    pub fn batch_exceeds(&mut self, bytes: usize) {
+    pub(crate) fn batch_exceeds(&mut self, bytes: usize) {
         self.partition.observed.batch_bytes = bytes * 4;
     }
 
     /// Moves past the complete batches of a response. Returns `None` if it has none.
-    pub fn advance(&mut self, data: PartitionData) -> Result<Option<Chunk>> {
+    pub(crate) fn advance(&mut self, data: PartitionData) -> Result<Option<Chunk>> {
         let start = self.left.start;
         let (mut next, mut first, mut gap, mut stored_bytes, mut largest) = (start, start, None, 0, 0);
         for batch in stored_batches(batches(&data)) {
@@ -124,7 +124,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Handles OFFSET_OUT_OF_RANGE. Unless the purpose is to copy, reading stops and the log's start is updated.
-    pub fn out_of_range(&mut self, log_start: Option<i64>) -> Result<()> {
+    pub(crate) fn out_of_range(&mut self, log_start: Option<i64>) -> Result<()> {
         let (partition, offset) = (self.partition.name.clone(), self.left.start);
         let Some(log_start) = log_start.filter(|it| *it > offset) else {
             return Err(CopyError::Truncated { partition, offset });
@@ -146,14 +146,14 @@ impl<'a> Cursor<'a> {
     }
 
     /// Records a failed attempt. Returns an error if it must not be retried. The first attempt's deadline counts.
-    pub fn retry(&mut self, cause: Error, deadline: Instant) -> Result<()> {
+    pub(crate) fn retry(&mut self, cause: Error, deadline: Instant) -> Result<()> {
         let deadline = *self.deadline.get_or_insert(deadline);
         let may_retry = cause.is_retriable() && cause.code != codes::CORRUPT_MESSAGE && Instant::now() < deadline;
         if may_retry { Ok(()) } else { Err(self.failure(cause)) }
     }
 
     /// The error for an empty response. A removed end of a log looks the same as stalled storage, so both fail.
-    pub fn no_records(&self) -> Error {
+    pub(crate) fn no_records(&self) -> Error {
         let advice = ". Before Kafka 4.0, compaction can remove the end of a log. In that case, copy after the \
                       partition's next write, or leave it out with --partition";
         let advice = if self.partition.needs_every_key { advice } else { "" };

@@ -18,7 +18,7 @@ const STEM_CHARS_MAX: usize = 100;
 /// How many files are synced at once, each by a thread.
 const SYNCS_MAX: usize = 8;
 
-pub struct Directory {
+pub(super) struct Directory {
     root: PathBuf,
     created_dirs: Vec<PathBuf>,
     created_files: BTreeSet<PathBuf>,
@@ -27,7 +27,7 @@ pub struct Directory {
 }
 
 impl Directory {
-    pub fn create(root: &Path) -> Result<Directory> {
+    pub(super) fn create(root: &Path) -> Result<Directory> {
         let mut dir = Directory {
             root: root.to_owned(),
             created_dirs: Vec::new(),
@@ -42,7 +42,7 @@ impl Directory {
         Ok(dir)
     }
 
-    pub fn root(&self) -> &Path {
+    pub(super) fn root(&self) -> &Path {
         &self.root
     }
 
@@ -57,17 +57,17 @@ impl Directory {
     }
 
     /// Reserves the beginning of a relative path for the files of `name`.
-    pub fn stem(&mut self, folder: &str, name: &str) -> String {
+    pub(super) fn stem(&mut self, folder: &str, name: &str) -> String {
         self.stems.reserve(folder, name)
     }
 
-    pub fn write(&mut self, relative: &str, text: &str) -> Result<()> {
+    pub(super) fn write(&mut self, relative: &str, text: &str) -> Result<()> {
         self.append(relative, &[text.as_bytes()])?;
         self.start_sync(relative)
     }
 
     /// Appends to a file, which the first call creates. A file that stays in the copy needs `start_sync` afterwards.
-    pub fn append(&mut self, relative: &str, pieces: &[&[u8]]) -> Result<()> {
+    pub(super) fn append(&mut self, relative: &str, pieces: &[&[u8]]) -> Result<()> {
         let path = self.root.join(relative);
         let mut file = self.open(&path)?;
         pieces.iter().try_for_each(|bytes| file.write_all(bytes)).map_err(failure(&path))
@@ -83,7 +83,7 @@ impl Directory {
         Ok(file)
     }
 
-    pub fn rename(&mut self, from: &str, to: &str) -> Result<()> {
+    pub(super) fn rename(&mut self, from: &str, to: &str) -> Result<()> {
         let (from, to) = (self.root.join(from), self.root.join(to));
         // Creating the target first ensures that no file of another copy is replaced.
         self.open(&to)?;
@@ -92,7 +92,7 @@ impl Directory {
         Ok(())
     }
 
-    pub fn remove(&mut self, relative: &str) -> Result<()> {
+    pub(super) fn remove(&mut self, relative: &str) -> Result<()> {
         let path = self.root.join(relative);
         remove(&path).map_err(failure(&path))?;
         self.created_files.remove(&path);
@@ -100,7 +100,7 @@ impl Directory {
     }
 
     /// Syncs a file in the background. A later call or `finish` reports a failure.
-    pub fn start_sync(&mut self, relative: &str) -> Result<()> {
+    pub(crate) fn start_sync(&mut self, relative: &str) -> Result<()> {
         self.await_syncs(SYNCS_MAX - 1)?;
         let path = self.root.join(relative);
         let file = File::options().write(true).open(&path).map_err(failure(&path))?;
@@ -119,7 +119,7 @@ impl Directory {
     }
 
     /// Completes the copy, and returns the path of its seed.
-    pub fn finish(mut self, seed: &str) -> Result<PathBuf> {
+    pub(super) fn finish(mut self, seed: &str) -> Result<PathBuf> {
         const PARTIAL: &str = "seed.yaml.partial";
         let sync = |dir: &PathBuf| open_file_or_dir(dir).and_then(|it| sync_all(&it)).map_err(failure(dir));
         self.write(PARTIAL, seed)?;
@@ -152,7 +152,7 @@ impl Drop for Directory {
     }
 }
 
-pub fn failure(path: &Path) -> impl FnOnce(io::Error) -> CopyError {
+pub(super) fn failure(path: &Path) -> impl FnOnce(io::Error) -> CopyError {
     move |cause| CopyError::Write { path: path.to_owned(), cause }
 }
 

@@ -8,12 +8,12 @@ use ottla_client::{Error, TopicPartition};
 use std::path::PathBuf;
 use std::{fmt, io};
 
-pub type Result<T> = std::result::Result<T, CopyError>;
+pub(super) type Result<T> = std::result::Result<T, CopyError>;
 
-pub const COPY_LESS: &str = "Select fewer topics, or fewer records with --last, --since, --until or --partition";
+pub(crate) const COPY_LESS: &str = "Select fewer topics, or fewer records with --last, --since, --until or --partition";
 
 #[derive(Debug)]
-pub enum CopyError {
+pub(super) enum CopyError {
     Client(Error),
     Denied { operation: &'static str, resource: String },
     NoMatch { pattern: String },
@@ -40,7 +40,7 @@ pub enum CopyError {
 
 impl CopyError {
     /// Explains a failed request for `resource`, which needs the permission `operation`.
-    pub fn of_request(cause: Error, operation: &'static str, resource: String) -> CopyError {
+    pub(crate) fn of_request(cause: Error, operation: &'static str, resource: String) -> CopyError {
         match cause.code {
             codes::TOPIC_AUTHORIZATION_FAILED | codes::GROUP_AUTHORIZATION_FAILED => {
                 CopyError::Denied { operation, resource }

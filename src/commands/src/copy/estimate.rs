@@ -21,7 +21,7 @@ const SAMPLED_OFFSETS_MIN: f64 = 10_000.0;
 type Sizes = BTreeMap<TopicPartition, i64>;
 
 /// Announces the copy. Only entire logs can fail the check, because the size of a part is a guess.
-pub async fn check(source: Source<'_>, topics: &mut [Topic]) -> Result<()> {
+pub(super) async fn check(source: Source<'_>, topics: &mut [Topic]) -> Result<()> {
     let selected = Vec::from_iter(topics.iter().flat_map(|topic| &topic.partitions).filter(|it| it.is_selected));
     let sizes = log_sizes(source.client, &selected).await;
     let stored = |it: &&Partition| sizes.as_ref().map_or(0.0, |sizes| stored_bytes(it, sizes));

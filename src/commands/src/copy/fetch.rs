@@ -20,24 +20,24 @@ const VERSIONS: RangeInclusive<i16> = 4..=12;
 const WAIT: Duration = Duration::from_secs(5);
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-pub struct Fetch {
+pub(crate) struct Fetch {
     pub broker: i32,
     pub bytes_max: usize,
     /// The partitions of a topic are adjacent.
     pub wanted: Vec<Wanted>,
 }
 
-pub struct Wanted {
+pub(crate) struct Wanted {
     pub cursor: usize,
     pub name: TopicPartition,
     pub offset: i64,
     pub bytes_max: usize,
 }
 
-pub type Response = ottla_client::Result<BTreeMap<TopicPartition, PartitionData>>;
+pub(super) type Response = ottla_client::Result<BTreeMap<TopicPartition, PartitionData>>;
 
 impl Fetch {
-    pub async fn send(&self, client: &Client) -> Response {
+    pub(crate) async fn send(&self, client: &Client) -> Response {
         let call = client.call("fetch", To::Node(self.broker)).versions(VERSIONS).once();
         let response = call.send(&self.request(WAIT.min(client.config().request_timeout / 2))).await?;
         Error::check(response.error_code, None)?;
@@ -56,7 +56,7 @@ impl Fetch {
     }
 
     /// Gives up once the broker is no longer the leader, so that a hung broker does not cost a second timeout.
-    pub async fn send_while_leader(&self, client: &Client) -> Response {
+    pub(crate) async fn send_while_leader(&self, client: &Client) -> Response {
         tokio::select! {
             response = self.send(client) => response,
             Some(()) = self.leader_change(client) => Err(Error::of(codes::NOT_LEADER_OR_FOLLOWER)),
@@ -90,12 +90,12 @@ impl Fetch {
     }
 }
 
-pub fn batches(data: &PartitionData) -> &[u8] {
+pub(crate) fn batches(data: &PartitionData) -> &[u8] {
     data.records.as_deref().unwrap_or_default()
 }
 
 /// The part of a partition's response that lies in the requested range.
-pub struct Chunk {
+pub(super) struct Chunk {
     pub partition: TopicPartition,
     pub data: PartitionData,
     /// The offsets that the response covers. The range is never empty.
@@ -108,7 +108,7 @@ pub struct Chunk {
 
 impl Chunk {
     /// Passes each committed record to `visit`. One batch at a time is decompressed.
-    pub fn for_each(&self, mut visit: impl FnMut(&ConsumerRecord<'_>) -> Result<()> + Send) -> Result<()> {
+    pub(super) fn for_each(&self, mut visit: impl FnMut(&ConsumerRecord<'_>) -> Result<()> + Send) -> Result<()> {
         let (mut position, mut outcome) = (Position { offset: self.offsets.start, epoch: -1 }, Ok(()));
         let _ = Unread::committed(&self.data).read(&self.partition, &mut position, &mut |record| {
             if record.offset >= self.offsets.end {

@@ -16,17 +16,17 @@ const ROLL_BYTES: u64 = 64 << 20;
 /// In a topic with several files, a part of this size starts a file, which saves writing it again.
 const OWN_FILE_BYTES_MIN: u64 = 1 << 20;
 
-pub struct Files {
+pub(crate) struct Files {
     stem: String,
     partitions: BTreeMap<i32, Vec<PartId>>,
 }
 
 impl Files {
-    pub fn new(dir: &mut Directory, topic: &str) -> Files {
+    pub(crate) fn new(dir: &mut Directory, topic: &str) -> Files {
         Files { stem: dir.stem("topics", topic), partitions: BTreeMap::new() }
     }
 
-    pub fn append(&mut self, spool: &mut Spool, dir: &mut Directory, partition: i32, line: &[u8]) -> Result<()> {
+    pub(crate) fn append(&mut self, spool: &mut Spool, dir: &mut Directory, partition: i32, line: &[u8]) -> Result<()> {
         let parts = self.partitions.entry(partition).or_default();
         match parts.last() {
             Some(&last) if spool.bytes(last) + line.len() as u64 <= ROLL_BYTES => return spool.append(dir, last, line),
@@ -39,7 +39,7 @@ impl Files {
     }
 
     /// Returns the names of the files.
-    pub async fn finish(self, spool: &mut Spool, dir: &mut Directory) -> Result<Vec<String>> {
+    pub(crate) async fn finish(self, spool: &mut Spool, dir: &mut Directory) -> Result<Vec<String>> {
         let is_one_file = self.partitions.values().flatten().map(|it| spool.bytes(*it)).sum::<u64>() <= ROLL_BYTES;
         let joins = |file: u64, part: u64| is_one_file || (part < OWN_FILE_BYTES_MIN && file + part <= ROLL_BYTES);
         let (mut parts, mut names) = (self.partitions.into_values().flatten().peekable(), Vec::new());

@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const CONCURRENT_REQUESTS: usize = 8;
 
-pub type Groups = BTreeMap<String, BTreeMap<TopicPartition, Committed>>;
+pub(super) type Groups = BTreeMap<String, BTreeMap<TopicPartition, Committed>>;
 
-pub async fn read(client: &Client, names: &[String], topics: &[Topic]) -> Result<Groups> {
+pub(super) async fn read(client: &Client, names: &[String], topics: &[Topic]) -> Result<Groups> {
     let selected = topics.iter().flat_map(|topic| &topic.partitions).filter(|it| it.is_selected);
     let copied = BTreeSet::from_iter(selected.map(|it| &it.name));
     let mut groups = Groups::new();
@@ -34,12 +34,12 @@ pub async fn read(client: &Client, names: &[String], topics: &[Topic]) -> Result
 }
 
 /// The metadata is free text of an application, so it can hold anything.
-pub fn drop_metadata(groups: &mut Groups) {
+pub(crate) fn drop_metadata(groups: &mut Groups) {
     groups.values_mut().flat_map(BTreeMap::values_mut).for_each(|it| it.metadata.clear());
 }
 
 /// Moves each offset into its slice. Otherwise a consumer would fall back to `auto.offset.reset`.
-pub fn clamp(groups: &mut Groups, topics: &[Topic]) {
+pub(crate) fn clamp(groups: &mut Groups, topics: &[Topic]) {
     for (name, offsets) in groups {
         let mut moved = Vec::new();
         for partition in topics.iter().flat_map(|topic| &topic.partitions) {

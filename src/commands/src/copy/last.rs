@@ -12,7 +12,7 @@ use std::ops::Range;
 /// The smallest window. A few more records cost less than another round trip.
 const WINDOW_MIN: i64 = 64;
 
-pub async fn find_starts(source: Source<'_>, topics: &mut [Topic], count: i64) -> Result<()> {
+pub(crate) async fn find_starts(source: Source<'_>, topics: &mut [Topic], count: i64) -> Result<()> {
     let sliced = topics.iter_mut().filter(|topic| !topic.settings.is_compacted());
     let mut partitions = Vec::from_iter(sliced.flat_map(|topic| &mut topic.partitions));
     let begin = |it: &Partition| Search::new(it.log.start..it.slice.end, count);

@@ -9,17 +9,17 @@ use ottla_client::consumer::TimestampType;
 use ottla_schema::json;
 use std::io::{self, Write};
 
-pub const POSITION_BYTES_MAX: usize = 64;
+pub(crate) const POSITION_BYTES_MAX: usize = 64;
 /// How much text is escaped at once. Twice as much space is reserved for it.
 const ESCAPE_BYTES: usize = 4096;
 
 /// Starts a line.
-pub fn write_position(partition: i32, offset: i64, out: &mut Vec<u8>) -> io::Result<()> {
+pub(crate) fn write_position(partition: i32, offset: i64, out: &mut Vec<u8>) -> io::Result<()> {
     write!(out, r#"{{"partition":{partition},"offset":{offset}"#)
 }
 
 /// The rest of a line, after its position.
-pub struct Line<'a> {
+pub(crate) struct Line<'a> {
     pub timestamp: i64,
     pub timestamp_type: TimestampType,
     /// The key and the value.
@@ -31,7 +31,7 @@ pub struct Line<'a> {
 
 impl Line<'_> {
     /// Returns what the loader counts towards its limit. This is also an upper bound for a batch with only this record.
-    pub fn seed_bytes(&self) -> usize {
+    pub(crate) fn seed_bytes(&self) -> usize {
         let payloads = self.payloads.iter().flatten().map(|it| PREFIX_BYTES + it.len());
         let headers = self
             .headers
@@ -40,7 +40,7 @@ impl Line<'_> {
         OVERHEAD_BYTES + payloads.chain(headers).sum::<usize>()
     }
 
-    pub fn write(&self, out: &mut Vec<u8>) -> io::Result<()> {
+    pub(crate) fn write(&self, out: &mut Vec<u8>) -> io::Result<()> {
         write!(out, r#","timestamp":{}"#, self.timestamp)?;
         if self.timestamp_type == TimestampType::LogAppendTime {
             out.extend(br#","timestamp_type":"LogAppendTime""#);

@@ -10,18 +10,18 @@ use serde_json::Value;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-pub const CONCURRENT_REQUESTS: usize = 32;
+pub(crate) const CONCURRENT_REQUESTS: usize = 32;
 const PREFETCHED_MAX: usize = 30_000;
 const PREFETCHED_BYTES_MAX: usize = 64 << 20;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub struct Lookup {
+pub(crate) struct Lookup {
     path: Vec<String>,
     query: Vec<(String, String)>,
 }
 
 impl Lookup {
-    pub fn new(path: &[&str], query: &[(&str, &str)]) -> Lookup {
+    pub(crate) fn new(path: &[&str], query: &[(&str, &str)]) -> Lookup {
         Lookup {
             path: path.iter().map(|it| (*it).to_owned()).collect(),
             query: query.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect(),
@@ -29,18 +29,18 @@ impl Lookup {
     }
 }
 
-pub struct Lookups {
+pub(super) struct Lookups {
     pub registry: Registry,
     prefetched: RefCell<BTreeMap<Lookup, Result<Value>>>,
 }
 
 impl Lookups {
-    pub fn new(registry: Registry) -> Lookups {
+    pub(super) fn new(registry: Registry) -> Lookups {
         Lookups { registry, prefetched: RefCell::default() }
     }
 
     /// Sends requests concurrently, and keeps their outcomes for [`Lookups::get`] in place of any earlier ones.
-    pub async fn prefetch(&self, lookups: impl Iterator<Item = Lookup>) {
+    pub(crate) async fn prefetch(&self, lookups: impl Iterator<Item = Lookup>) {
         self.prefetched.borrow_mut().clear();
         let requests = stream::iter(lookups.take(PREFETCHED_MAX)).map(|lookup| async move {
             let path = Vec::from_iter(lookup.path.iter().map(String::as_str));
@@ -60,7 +60,7 @@ impl Lookups {
     }
 
     /// Returns the response, or null if the registry has no such item.
-    pub async fn get(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Value> {
+    pub(super) async fn get(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Value> {
         let prefetched = self.prefetched.borrow_mut().remove(&Lookup::new(path, query));
         match prefetched {
             Some(outcome) => outcome,

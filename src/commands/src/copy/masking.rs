@@ -46,14 +46,14 @@ impl Mask {
 
 /// What the command prints about its masks.
 #[derive(Default)]
-pub struct Summary {
+pub(super) struct Summary {
     /// What was masked, and what is still readable.
     pub lines: Vec<String>,
     /// What may need action. It comes last.
     pub warnings: Vec<String>,
 }
 
-pub struct Masking {
+pub(super) struct Masking {
     masks: Vec<Mask>,
     all: Option<MaskAll>,
     secret: Vec<u8>,
@@ -66,7 +66,7 @@ pub struct Masking {
 }
 
 impl Masking {
-    pub fn of(options: &Options) -> Result<Option<Masking>> {
+    pub(super) fn of(options: &Options) -> Result<Option<Masking>> {
         let global = options.masks.iter().cloned().map(|field| Mask { topics: None, field });
         let scoped = options.topic_masks.iter().cloned().map(|(topics, field)| Mask { topics: Some(topics), field });
         let masks = Vec::from_iter(global.chain(scoped));
@@ -86,7 +86,7 @@ impl Masking {
     }
 
     /// Gives each topic its masks. Fails if a mask applies to none.
-    pub fn plan<'a>(&mut self, topics: impl Iterator<Item = &'a str>) -> Result<()> {
+    pub(crate) fn plan<'a>(&mut self, topics: impl Iterator<Item = &'a str>) -> Result<()> {
         for topic in topics {
             let mut fields = Vec::new();
             for mask in &self.masks {
@@ -102,7 +102,7 @@ impl Masking {
 
     /// Masks a record of a planned topic, given the schemas of its key and its value. Returns `None` if no mask applies
     /// to the topic.
-    pub fn record(
+    pub(super) fn record(
         &mut self,
         record: &ConsumerRecord<'_>,
         [of_key, of_value]: [Option<(&Schema, Framing<'_>)>; 2],
@@ -138,12 +138,12 @@ impl Masking {
         Ok(Some(masked))
     }
 
-    pub fn originals(&self) -> &Originals {
+    pub(crate) fn originals(&self) -> &Originals {
         &self.originals
     }
 
     /// Writes the details to the copy. Fails if a mask's field or header has occurred in no record, which suggests a typo.
-    pub fn finish(&self, dir: &mut Directory) -> Result<Summary> {
+    pub(super) fn finish(&self, dir: &mut Directory) -> Result<Summary> {
         let report = Report(self.topics.iter().map(|(topic, masker)| (topic.as_str(), &masker.tally)).collect());
         let is_unmatched = |it: &&Mask| it.field != mask::KEY && self.counts(it).all(|count| count == 0);
         let unmatched = Vec::from_iter(self.masks.iter().filter(is_unmatched));
@@ -200,7 +200,7 @@ fn unmatched_keep(keep: &str) -> String {
 }
 
 /// Says what `--mask-all` has done with the records of a topic whose schemas are not known.
-pub fn unknown_schemas(topic: &str, records: usize, has_registry: bool) -> String {
+pub(crate) fn unknown_schemas(topic: &str, records: usize, has_registry: bool) -> String {
     let advice = if has_registry {
         "Check --schema-registry, because the registry does not return those ids"
     } else {

@@ -12,13 +12,13 @@ use ottla_client::{Client, Error, Isolation, TopicPartition};
 use std::collections::BTreeMap;
 
 /// The special timestamps of ListOffsets.
-pub const EARLIEST: i64 = -2;
+pub(super) const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 
 type ByPartition = BTreeMap<TopicPartition, i64>;
 
 /// Ends each slice at `until` or the last stable offset. For `--last`, the start assumes a record at every offset.
-pub async fn fix(source: Source<'_>, topics: &mut [Topic], slice: Slice, until: Option<Since>) -> Result<()> {
+pub(crate) async fn fix(source: Source<'_>, topics: &mut [Topic], slice: Slice, until: Option<Since>) -> Result<()> {
     let at = async |time: i64, isolation| {
         let selected = topics.iter().flat_map(|topic| &topic.partitions).filter(|it| it.is_selected);
         list(source.client, selected.map(|it| (it.name.clone(), time)).collect(), isolation).await
@@ -102,7 +102,7 @@ fn explain(topics: &[Topic], slice: Slice, until: Option<Since>) {
 }
 
 /// Looks up each partition's offset for a timestamp. Partitions that have no such offset are omitted.
-pub async fn list(client: &Client, times: ByPartition, isolation: Isolation) -> Result<ByPartition> {
+pub(super) async fn list(client: &Client, times: ByPartition, isolation: Isolation) -> Result<ByPartition> {
     let mut offsets = BTreeMap::new();
     for (name, listed) in client.list_offsets(&times, isolation).await {
         let listed = listed.map_err(|cause| CopyError::of_request(cause, "DESCRIBE", format!("partition {name}")))?;

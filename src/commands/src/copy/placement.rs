@@ -9,14 +9,14 @@ use ottla_client::producer::partitioner::{partition_by_crc32, partition_by_fnv1a
 use std::collections::BTreeMap;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Partitioner {
+pub(super) enum Partitioner {
     Murmur2,
     Crc32,
     Fnv1a,
 }
 
 /// The partition of a record under each partitioner.
-pub type Targets = [i32; Partitioner::ALL.len()];
+pub(super) type Targets = [i32; Partitioner::ALL.len()];
 
 impl Partitioner {
     const ALL: [Partitioner; 3] = [Self::Murmur2, Self::Crc32, Self::Fnv1a];
@@ -41,7 +41,7 @@ impl Partitioner {
 
 /// The counts cover only records whose key was changed by a mask.
 #[derive(Default)]
-pub struct Placement {
+pub(super) struct Placement {
     partitions: usize,
     records: usize,
     /// For each partitioner, the records whose original key it would put elsewhere.
@@ -55,7 +55,7 @@ pub struct Placement {
 }
 
 /// Compares the topics with equal partition counts, after all records are added.
-pub fn compare<'a>(placements: impl Iterator<Item = &'a mut Placement>) {
+pub(crate) fn compare<'a>(placements: impl Iterator<Item = &'a mut Placement>) {
     let mut by_count = BTreeMap::<usize, Vec<_>>::new();
     for placement in placements.filter(|it| it.records > 0) {
         by_count.entry(placement.partitions).or_default().push(placement);
@@ -73,11 +73,11 @@ pub fn compare<'a>(placements: impl Iterator<Item = &'a mut Placement>) {
 }
 
 impl Placement {
-    pub fn new(partitions: usize) -> Placement {
+    pub(super) fn new(partitions: usize) -> Placement {
         Placement { partitions, ..Placement::default() }
     }
 
-    pub fn add(&mut self, partition: i32, original: Option<&[u8]>, masked: Option<&[u8]>) -> Targets {
+    pub(super) fn add(&mut self, partition: i32, original: Option<&[u8]>, masked: Option<&[u8]>) -> Targets {
         let Some((original, masked)) = original.zip(masked).filter(|_| original != masked) else {
             return Partitioner::ALL.map(|_| partition);
         };
@@ -91,7 +91,7 @@ impl Placement {
     }
 
     /// Returns the partitioner to apply, or `None` if it would move no record.
-    pub fn partitioner(&self) -> Option<Partitioner> {
+    pub(crate) fn partitioner(&self) -> Option<Partitioner> {
         Some(self.best()).filter(|it| self.misplaced[*it as usize] > 0)
     }
 
@@ -106,7 +106,7 @@ impl Placement {
         [self.unexplained, self.unexplained_in_peers].map(|counts| counts[partitioner as usize] * weight)
     }
 
-    pub fn warning(&self, topic: &str, partitioner: Partitioner) -> String {
+    pub(super) fn warning(&self, topic: &str, partitioner: Partitioner) -> String {
         format!(
             "Topic {topic} has {} whose masked key belongs in a different partition under {}. A join with newly \
              produced or repartitioned records will miss them. Add --repartition to move them, which changes offsets.{}",
@@ -116,7 +116,7 @@ impl Placement {
         )
     }
 
-    pub fn report(&self, topic: &str, partitioner: Partitioner) -> String {
+    pub(super) fn report(&self, topic: &str, partitioner: Partitioner) -> String {
         let mut text = format!(
             "Topic {topic}: moved {} with a masked key according to {}. The topic's offsets now start at 0, and differ \
              from the source's.{}",

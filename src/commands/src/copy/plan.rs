@@ -21,13 +21,13 @@ use std::time::Duration;
 /// How long a topic must be missing to count as deleted. A broker that has just started may not know it yet.
 const MISSING_MIN: Duration = Duration::from_secs(3);
 
-pub struct Topic {
+pub(super) struct Topic {
     pub name: String,
     pub settings: SourceSettings,
     pub partitions: Vec<Partition>,
 }
 
-pub struct Partition {
+pub(super) struct Partition {
     pub name: TopicPartition,
     pub leader: Option<i32>,
     topic_id: Uuid,
@@ -43,7 +43,7 @@ pub struct Partition {
 }
 
 impl Partition {
-    pub fn new(name: TopicPartition, topic_id: Uuid, leader: Option<i32>) -> Partition {
+    pub(super) fn new(name: TopicPartition, topic_id: Uuid, leader: Option<i32>) -> Partition {
         Partition {
             name,
             leader,
@@ -58,7 +58,7 @@ impl Partition {
 }
 
 /// Returns the matching topics, sorted by name, without their offsets.
-pub async fn topics(client: &Client, patterns: &[TopicPattern]) -> Result<Vec<Topic>> {
+pub(super) async fn topics(client: &Client, patterns: &[TopicPattern]) -> Result<Vec<Topic>> {
     // Before version 4, a Metadata request may create the topics that it names.
     let supported = client.call("listTopics", To::Any).versions(4..=i16::MAX).version_of(MetadataRequest::KEY).await;
     supported.map_err(|cause| Error::kafka("Cannot connect to the cluster").caused_by(cause))?;
@@ -101,7 +101,7 @@ pub async fn topics(client: &Client, patterns: &[TopicPattern]) -> Result<Vec<To
 }
 
 /// Applies `--partition`.
-pub fn select_partitions(topics: &mut [Topic], numbers: &[i32]) -> Result<()> {
+pub(crate) fn select_partitions(topics: &mut [Topic], numbers: &[i32]) -> Result<()> {
     let numbers = BTreeSet::from_iter(numbers.iter().copied());
     let Some(&highest) = numbers.last() else { return Ok(()) };
     let smaller = Vec::from_iter(topics.iter().filter(|it| it.partitions.len() <= highest as usize).map(|it| &it.name));
@@ -121,7 +121,7 @@ pub fn select_partitions(topics: &mut [Topic], numbers: &[i32]) -> Result<()> {
 }
 
 /// Updates the leaders, and fails if a topic was deleted or has a new id. Brokers before Kafka 2.8 have no ids.
-pub async fn refresh(client: &Client, partitions: impl Iterator<Item = &mut Partition>) -> Result<()> {
+pub(crate) async fn refresh(client: &Client, partitions: impl Iterator<Item = &mut Partition>) -> Result<()> {
     let partitions = Vec::from_iter(partitions);
     let names = BTreeSet::from_iter(partitions.iter().map(|it| &it.name.topic));
     let names = Vec::from_iter(names.into_iter().cloned());

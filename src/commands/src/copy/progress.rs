@@ -13,7 +13,7 @@ const TERMINAL_INTERVAL: Duration = Duration::from_millis(250);
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
-pub struct Progress {
+pub(super) struct Progress {
     pub offsets_total: Cell<u64>,
     pub offsets_done: Cell<u64>,
     pub records: Cell<usize>,
@@ -22,7 +22,7 @@ pub struct Progress {
 
 impl Progress {
     /// Reports at intervals, even while a broker is not responding.
-    pub async fn show(&self) -> Infallible {
+    pub(super) async fn show(&self) -> Infallible {
         let (started, is_terminal) = (Instant::now(), stderr().is_terminal());
         loop {
             time::sleep(if is_terminal { TERMINAL_INTERVAL } else { LOG_INTERVAL }).await;
@@ -39,12 +39,12 @@ impl Progress {
 }
 
 /// Prints a line that stays on the screen.
-pub fn note(text: &str) {
+pub(super) fn note(text: &str) {
     clear_line();
     errln!("{}", printable(text));
 }
 
-pub fn clear_line() {
+pub(crate) fn clear_line() {
     if stderr().is_terminal() {
         err!("\r\x1b[K");
     }

@@ -30,13 +30,13 @@ const REFRESH_TIME_MIN: Duration = Duration::from_secs(5);
 const OVERBOOKING: usize = 4;
 
 #[derive(Clone, Copy)]
-pub struct Source<'a> {
+pub(super) struct Source<'a> {
     pub client: &'a Client,
     pub rate: Option<u64>,
     pub progress: &'a Progress,
 }
 
-pub struct Reader<'a> {
+pub(crate) struct Reader<'a> {
     source: Source<'a>,
     cursors: Vec<Cursor<'a>>,
     requests: JoinSet<(Fetch, Range<Instant>, Response)>,
@@ -58,7 +58,7 @@ pub struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     /// Precondition: the cursors of a topic are adjacent.
-    pub fn new(source: Source<'a>, cursors: Vec<Cursor<'a>>) -> Reader<'a> {
+    pub(crate) fn new(source: Source<'a>, cursors: Vec<Cursor<'a>>) -> Reader<'a> {
         Reader {
             source,
             cursors,
@@ -75,7 +75,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the chunks of the next response, each with the index of its cursor, or `None` at the end.
-    pub async fn next(&mut self) -> Result<Option<Vec<(usize, Chunk)>>> {
+    pub(crate) async fn next(&mut self) -> Result<Option<Vec<(usize, Chunk)>>> {
         // Signals and the progress line share this task, and a response may always be ready.
         tokio::task::yield_now().await;
         while self.cursors.iter().any(|it| !it.left.is_empty()) {
@@ -93,7 +93,7 @@ impl<'a> Reader<'a> {
         Ok(None)
     }
 
-    pub fn offsets_left(&self) -> u64 {
+    pub(crate) fn offsets_left(&self) -> u64 {
         self.cursors.iter().map(|it| it.left.end.abs_diff(it.left.start)).fold(0, u64::saturating_add)
     }
 

@@ -27,14 +27,14 @@ const READ_BYTES_MAX: usize = 8 << 20;
 
 /// The spooled records of each source partition.
 #[derive(Default)]
-pub struct Sources(BTreeMap<i32, PartId>);
+pub(super) struct Sources(BTreeMap<i32, PartId>);
 
 /// What precedes a spooled line: its timestamp, its offset, and its `Targets`.
 type Head = [i64; 5];
 
 impl Sources {
     /// `content` is a line without its position.
-    pub fn append(
+    pub(super) fn append(
         &mut self,
         spool: &mut Spool,
         dir: &mut Directory,
@@ -50,7 +50,7 @@ impl Sources {
     }
 
     /// Passes all records to `files`. Without `moves`, they keep their partitions and offsets.
-    pub async fn merge(
+    pub(crate) async fn merge(
         self,
         spool: &mut Spool,
         dir: &mut Directory,
@@ -97,7 +97,7 @@ fn read_head(reader: &mut BufReader<PartReader>) -> io::Result<Option<Head>> {
 }
 
 /// Assigns the new positions of a topic's records.
-pub struct Moves<'a> {
+pub(crate) struct Moves<'a> {
     partitioner: Partitioner,
     ends: Vec<i64>,
     groups: Vec<Group<'a>>,
@@ -115,7 +115,7 @@ struct Group<'a> {
 }
 
 impl<'a> Moves<'a> {
-    pub fn new(partitioner: Partitioner, topic: &Topic, groups: &'a mut Groups) -> Moves<'a> {
+    pub(crate) fn new(partitioner: Partitioner, topic: &Topic, groups: &'a mut Groups) -> Moves<'a> {
         let ends = vec![0; topic.partitions.len()];
         let groups = Vec::from_iter(groups.iter_mut().filter_map(|(name, offsets)| {
             let committed = |index: usize| Some(offsets.get(&TopicPartition::new(&topic.name, index as i32))?.offset);
@@ -140,7 +140,7 @@ impl<'a> Moves<'a> {
     }
 
     /// Replaces the topic's slices and the groups' offsets.
-    pub fn finish(self, topic: &mut Topic) {
+    pub(crate) fn finish(self, topic: &mut Topic) {
         for partition in &mut topic.partitions {
             partition.slice = 0..self.ends[partition.name.partition as usize];
         }

@@ -25,17 +25,17 @@ const LISTED_MAX: usize = 500_000;
 
 /// Returns how a key or value names its schema. Numbers below 1 do not count: registries do not assign them, and every
 /// small key of `LongSerializer` begins like the id 0.
-pub fn framing<'a>(side: Side, record: &RecordView<'a>) -> Option<Framing<'a>> {
+pub(crate) fn framing<'a>(side: Side, record: &RecordView<'a>) -> Option<Framing<'a>> {
     side.framing(record).filter(|it| !matches!(it.id, SchemaId::Number(..1)))
 }
 
 /// Whether this is probably a real schema id. Registries count up from 1 or 100,000.
-pub fn is_plausible(framing: &Framing<'_>) -> bool {
+pub(crate) fn is_plausible(framing: &Framing<'_>) -> bool {
     framing.prefix_bytes == 0 || matches!(framing.id, SchemaId::Number(1..1_000_000))
 }
 
 /// The ids that were looked up for one topic. `None` marks an id that the registry does not have.
-pub type Resolved = BTreeMap<(Side, SchemaId), Option<Schema>>;
+pub(super) type Resolved = BTreeMap<(Side, SchemaId), Option<Schema>>;
 
 enum Listing {
     NotRequested,
@@ -44,20 +44,20 @@ enum Listing {
 }
 
 #[derive(Default)]
-pub struct TopicSchemas {
+pub(super) struct TopicSchemas {
     pub resolved: Resolved,
     /// The number of unknown ids in the keys, and in the values.
     misses: [usize; 2],
 }
 
-pub struct Schemas {
+pub(super) struct Schemas {
     pub catalog: Catalog,
     listing: Listing,
 }
 
 impl Schemas {
     /// Checks the URL and the credentials. With a wrong URL, every id would seem to be unknown.
-    pub async fn connect(catalog: Catalog) -> Result<Schemas> {
+    pub(super) async fn connect(catalog: Catalog) -> Result<Schemas> {
         if if_allowed(catalog.lookups.get(&["subjects"], &[("limit", "1")]).await)?.is_some_and(|it| !it.is_array()) {
             let why = "the server returned no list. Check the URL in --schema-registry".to_owned();
             return Err(CopyError::Registry { what: "the subjects".to_owned(), why });
@@ -65,12 +65,12 @@ impl Schemas {
         Ok(Schemas { catalog, listing: Listing::NotRequested })
     }
 
-    pub async fn add_topics(&mut self, topics: &[Topic]) -> Result<()> {
+    pub(crate) async fn add_topics(&mut self, topics: &[Topic]) -> Result<()> {
         let subjects = topics.iter().flat_map(|topic| Side::BOTH.map(|side| side.subject(&topic.name)));
         self.catalog.add_subjects(&Vec::from_iter(subjects)).await
     }
 
-    pub async fn finish(&mut self) -> Result<()> {
+    pub(super) async fn finish(&mut self) -> Result<()> {
         self.catalog.fill_gaps().await?;
         if !self.catalog.denied.is_empty() {
             note(&format!(
@@ -83,7 +83,7 @@ impl Schemas {
     }
 
     /// Looks up the new ids in chunks. Each chunk comes with the index of its topic in `topics`.
-    pub async fn resolve(&mut self, topics: &mut [TopicSchemas], chunks: &[(usize, Chunk)]) -> Result<()> {
+    pub(super) async fn resolve(&mut self, topics: &mut [TopicSchemas], chunks: &[(usize, Chunk)]) -> Result<()> {
         let mut found = BTreeMap::new();
         for (index, chunk) in chunks {
             chunk.for_each(|record| {

@@ -15,12 +15,12 @@ const FIRST_LINE: &str = "# A copy by `ottla copy`. It is complete only with its
 const LAST_LINE: &str = "# End of the copy.";
 const SIZE_PREFIX: &str = "# Visible ASCII characters in ";
 
-pub fn text(schema_entries: &str, topic_entries: &str, all_groups: &Groups) -> String {
+pub(super) fn text(schema_entries: &str, topic_entries: &str, all_groups: &Groups) -> String {
     let usage = "# Start a broker with it: ottla --ephemeral --seed seed.yaml";
     format!("{FIRST_LINE}\n{usage}\n{schema_entries}topics:\n{topic_entries}{}{LAST_LINE}\n", groups(all_groups))
 }
 
-pub fn schemas(versions: &[(&VersionKey, &Version)], dir: &mut Directory) -> Result<String> {
+pub(crate) fn schemas(versions: &[(&VersionKey, &Version)], dir: &mut Directory) -> Result<String> {
     let mut out = String::from(if versions.is_empty() { "" } else { "schema_registry: true\nschemas:\n" });
     let mut files = BTreeMap::new();
     for ((subject, number), Version { id, entry, references, is_deleted, compatibility }) in versions {
@@ -63,7 +63,7 @@ pub fn schemas(versions: &[(&VersionKey, &Version)], dir: &mut Directory) -> Res
     Ok(out)
 }
 
-pub fn topic(topic: &Topic, settings: &Settings, files: &[String], records: usize) -> String {
+pub(super) fn topic(topic: &Topic, settings: &Settings, files: &[String], records: usize) -> String {
     let mut out = format!("  - name: {}\n    partitions: {}\n", quoted(&topic.name), topic.partitions.len());
     out.extend(settings.dropped.iter().map(|it| format!("    # Dropped from the source: {}\n", printable(it))));
     if topic.settings.is_assumed {

@@ -28,20 +28,20 @@ const KEPT: [&str; 10] = [
 ];
 
 /// A topic's settings in the source cluster.
-pub struct SourceSettings {
+pub(super) struct SourceSettings {
     own: Properties,
     /// Whether the user may not read them. The policy is then `delete`, which also accepts records without a key.
     pub is_assumed: bool,
 }
 
-pub struct Settings {
+pub(super) struct Settings {
     pub config: Properties,
     /// The source's settings that were dropped or replaced.
     pub dropped: Vec<String>,
 }
 
 impl SourceSettings {
-    pub fn of(resource: &Resource, entries: Vec<Entry>) -> SourceSettings {
+    pub(super) fn of(resource: &Resource, entries: Vec<Entry>) -> SourceSettings {
         let is_inherited = |it: &Entry| {
             INHERITED
                 .iter()
@@ -51,20 +51,20 @@ impl SourceSettings {
         SourceSettings { own: own.map(|it| (it.name, it.value.unwrap_or_default())).collect(), is_assumed: false }
     }
 
-    pub fn assumed() -> SourceSettings {
+    pub(crate) fn assumed() -> SourceSettings {
         SourceSettings { own: Properties::from([(POLICY.to_owned(), "delete".to_owned())]), is_assumed: true }
     }
 
-    pub fn assume_append_time(&mut self) {
+    pub(crate) fn assume_append_time(&mut self) {
         self.own.insert(TIMESTAMP_TYPE.to_owned(), "LogAppendTime".to_owned());
     }
 
-    pub fn is_compacted(&self) -> bool {
+    pub(crate) fn is_compacted(&self) -> bool {
         self.own.get(POLICY).is_some_and(|policy| policy.split(',').any(|it| it.trim().eq_ignore_ascii_case("compact")))
     }
 
     /// Returns the settings for a copy whose largest record takes `record_bytes_max` without compression.
-    pub fn for_copy(&self, record_bytes_max: usize) -> Settings {
+    pub(crate) fn for_copy(&self, record_bytes_max: usize) -> Settings {
         let is_known = |key: &str| table::find(Scope::Topic, key).is_some();
         let mut config = self.own.clone();
         config.retain(|key, value| {

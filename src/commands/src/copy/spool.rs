@@ -13,17 +13,17 @@ use std::mem;
 use std::path::PathBuf;
 
 const BUFFERS_BYTES_MAX: usize = 16 << 20;
-pub const WRITE_BYTES: usize = 256 << 10;
+pub(crate) const WRITE_BYTES: usize = 256 << 10;
 
 #[derive(Default)]
-pub struct Spool {
+pub(super) struct Spool {
     parts: Vec<Part>,
     /// The capacity of all buffers.
     buffers_bytes: usize,
 }
 
 #[derive(Clone, Copy)]
-pub struct PartId(usize);
+pub(super) struct PartId(usize);
 
 #[derive(Default)]
 struct Part {
@@ -39,16 +39,16 @@ impl PartId {
 }
 
 impl Spool {
-    pub fn add(&mut self) -> PartId {
+    pub(super) fn add(&mut self) -> PartId {
         self.parts.push(Part::default());
         PartId(self.parts.len() - 1)
     }
 
-    pub fn bytes(&self, id: PartId) -> u64 {
+    pub(super) fn bytes(&self, id: PartId) -> u64 {
         self.parts[id.0].file_bytes + self.parts[id.0].buffer.len() as u64
     }
 
-    pub fn append(&mut self, dir: &mut Directory, id: PartId, bytes: &[u8]) -> Result<()> {
+    pub(super) fn append(&mut self, dir: &mut Directory, id: PartId, bytes: &[u8]) -> Result<()> {
         let buffer = &mut self.parts[id.0].buffer;
         if buffer.len() + bytes.len() >= WRITE_BYTES {
             return self.flush(dir, id, bytes);
@@ -83,14 +83,14 @@ impl Spool {
     }
 
     /// Starts to sync a part that is not empty, so that the disk works while the copy continues.
-    pub fn sync(&mut self, dir: &mut Directory, id: PartId) -> Result<()> {
+    pub(super) fn sync(&mut self, dir: &mut Directory, id: PartId) -> Result<()> {
         self.flush(dir, id, &[])?;
         self.take_buffer(id);
         dir.start_sync(&id.file())
     }
 
     /// Turns a part that is not empty into a file of the copy.
-    pub fn publish(&mut self, dir: &mut Directory, id: PartId, name: &str) -> Result<()> {
+    pub(crate) fn publish(&mut self, dir: &mut Directory, id: PartId, name: &str) -> Result<()> {
         self.flush(dir, id, &[])?;
         self.take_buffer(id);
         // NFS may report a failed write only to `close`, whose result the standard library discards.
@@ -104,7 +104,7 @@ impl Spool {
     }
 
     /// Moves the content of `from` to the end of `to`.
-    pub fn join(&mut self, dir: &mut Directory, to: PartId, from: PartId) -> Result<()> {
+    pub(super) fn join(&mut self, dir: &mut Directory, to: PartId, from: PartId) -> Result<()> {
         let mut buffer = vec![0; self.bytes(from).min(WRITE_BYTES as u64) as usize];
         let mut reader = self.take(dir, from);
         loop {
@@ -116,13 +116,13 @@ impl Spool {
     }
 
     /// Ends a part, and returns its content.
-    pub fn take(&mut self, dir: &Directory, id: PartId) -> PartReader {
+    pub(super) fn take(&mut self, dir: &Directory, id: PartId) -> PartReader {
         let (file_bytes, rest) = (self.parts[id.0].file_bytes, Cursor::new(self.take_buffer(id)));
         PartReader { id, path: dir.root().join(id.file()), position: 0, file_bytes, rest }
     }
 }
 
-pub struct PartReader {
+pub(super) struct PartReader {
     id: PartId,
     path: PathBuf,
     position: u64,
@@ -131,7 +131,7 @@ pub struct PartReader {
 }
 
 impl PartReader {
-    pub fn remove(&self, dir: &mut Directory) -> Result<()> {
+    pub(super) fn remove(&self, dir: &mut Directory) -> Result<()> {
         if self.file_bytes == 0 { Ok(()) } else { dir.remove(&self.id.file()) }
     }
 }

@@ -14,7 +14,7 @@ const WINDOW_MIN: i64 = 4;
 const WINDOW_GROWTH: i64 = 8;
 
 /// Returns an offset within each slice, or the slice's end if it has no such record.
-pub async fn first_at(source: Source<'_>, partitions: &mut [&mut Partition], time: i64) -> Result<Vec<i64>> {
+pub(crate) async fn first_at(source: Source<'_>, partitions: &mut [&mut Partition], time: i64) -> Result<Vec<i64>> {
     let times = partitions.iter().map(|it| (it.name.clone(), time));
     let listed = offsets::list(source.client, times.collect(), Isolation::ReadCommitted).await?;
     // The offsets that remain to be searched. An empty range lies at the result.

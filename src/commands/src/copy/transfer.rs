@@ -13,7 +13,7 @@ use super::writer::{Output, TopicWriter};
 use crate::words::{bytes, some_of};
 
 /// Returns the writer of each topic. The slices are final afterwards.
-pub async fn run(
+pub(super) async fn run(
     source: Source<'_>,
     topics: &mut [Topic],
     mut schemas: Option<&mut Schemas>,

@@ -26,7 +26,7 @@ use ottla_record::schema_id::{Framing, Side};
 use ottla_schema::Language;
 
 /// The state that all topics share.
-pub struct Output {
+pub(super) struct Output {
     pub masking: Option<Masking>,
     pub dir: Directory,
     pub records: usize,
@@ -38,12 +38,12 @@ pub struct Output {
 }
 
 impl Output {
-    pub fn new(masking: Option<Masking>, dir: Directory, repartition: bool) -> Output {
+    pub(super) fn new(masking: Option<Masking>, dir: Directory, repartition: bool) -> Output {
         Output { masking, dir, records: 0, seed_bytes: 0, repartition, spool: Spool::default(), line: Vec::new() }
     }
 }
 
-pub struct TopicWriter {
+pub(super) struct TopicWriter {
     files: Files,
     pub placement: Placement,
     /// With `--repartition`, the records of a masked topic wait here until the end.
@@ -52,7 +52,7 @@ pub struct TopicWriter {
 }
 
 #[derive(Default)]
-pub struct Written {
+pub(super) struct Written {
     pub files: Vec<String>,
     pub records: usize,
     pub record_bytes_max: usize,
@@ -65,7 +65,7 @@ pub struct Written {
 }
 
 impl TopicWriter {
-    pub fn new(output: &mut Output, topic: &Topic) -> TopicWriter {
+    pub(super) fn new(output: &mut Output, topic: &Topic) -> TopicWriter {
         TopicWriter {
             files: Files::new(&mut output.dir, &topic.name),
             placement: Placement::new(topic.partitions.len()),
@@ -74,7 +74,7 @@ impl TopicWriter {
         }
     }
 
-    pub fn write(
+    pub(super) fn write(
         &mut self,
         output: &mut Output,
         record: &ConsumerRecord<'_>,
@@ -134,7 +134,7 @@ impl TopicWriter {
     }
 
     /// Completes the files. If `--repartition` moves records, this replaces the topic's slices and its groups' offsets.
-    pub async fn finish(mut self, output: &mut Output, topic: &mut Topic, groups: &mut Groups) -> Result<Written> {
+    pub(super) async fn finish(mut self, output: &mut Output, topic: &mut Topic, groups: &mut Groups) -> Result<Written> {
         let Output { spool, dir, repartition, masking, .. } = output;
         let mut moves = None;
         match self.placement.partitioner() {

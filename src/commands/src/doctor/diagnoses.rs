@@ -62,7 +62,7 @@ impl fmt::Debug for AdminUrl {
     }
 }
 
-pub async fn fetch(
+pub(super) async fn fetch(
     url: &AdminUrl,
     properties: &Properties,
     config: &Config,

@@ -4,7 +4,7 @@ use ottla_client::TopicPartition;
 
 /// The severity of a finding. The variants are ordered from most to least severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Severity {
+pub(super) enum Severity {
     /// Something fails now, or is about to.
     Problem,
     /// A risk, or a symptom that may have a harmless cause.
@@ -12,7 +12,7 @@ pub enum Severity {
 }
 
 impl Severity {
-    pub fn name(self) -> &'static str {
+    pub(super) fn name(self) -> &'static str {
         match self {
             Severity::Problem => "problem",
             Severity::Warning => "warning",
@@ -22,7 +22,7 @@ impl Severity {
 
 /// The type of a finding. Findings of one severity are printed in this order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
+pub(super) enum Kind {
     NoController,
     OfflinePartition,
     UnderMinIsr,
@@ -57,7 +57,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    pub fn id(&self) -> &str {
+    pub(super) fn id(&self) -> &str {
         match self {
             Kind::NoController => "no-controller",
             Kind::OfflinePartition => "offline-partition",
@@ -94,7 +94,7 @@ impl Kind {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Subject {
+pub(super) struct Subject {
     pub brokers: Vec<i32>,
     /// The affected topics, including those of `partitions`.
     pub topics: Vec<String>,
@@ -104,19 +104,19 @@ pub struct Subject {
 }
 
 impl Subject {
-    pub fn broker(id: i32) -> Subject {
+    pub(super) fn broker(id: i32) -> Subject {
         Subject { brokers: vec![id], ..Subject::default() }
     }
 
-    pub fn topic(name: &str) -> Subject {
+    pub(super) fn topic(name: &str) -> Subject {
         Subject { topics: vec![name.to_owned()], ..Subject::default() }
     }
 
-    pub fn group(name: &str) -> Subject {
+    pub(super) fn group(name: &str) -> Subject {
         Subject { groups: vec![name.to_owned()], ..Subject::default() }
     }
 
-    pub fn partitions(mut partitions: Vec<TopicPartition>) -> Subject {
+    pub(super) fn partitions(mut partitions: Vec<TopicPartition>) -> Subject {
         partitions.sort();
         let mut topics = Vec::from_iter(partitions.iter().map(|it| it.topic.clone()));
         topics.dedup();
@@ -125,7 +125,7 @@ impl Subject {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
+pub(super) struct Finding {
     pub severity: Severity,
     pub kind: Kind,
     pub subject: Subject,

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Cause {
+pub(super) enum Cause {
     /// The user is missing this permission.
     Permission(Permission),
     Failed(String),
@@ -22,7 +22,7 @@ pub enum Cause {
 
 impl Cause {
     /// Checks an error code. `permission` is the one that the request needs.
-    pub fn check(code: i16, permission: Permission) -> Result<(), Cause> {
+    pub(super) fn check(code: i16, permission: Permission) -> Result<(), Cause> {
         match code {
             codes::NONE => Ok(()),
             // Kafka names the kind of resource whose ACL is missing.
@@ -37,12 +37,12 @@ impl Cause {
         }
     }
 
-    pub fn declined(code: i16) -> Cause {
+    pub(crate) fn declined(code: i16) -> Cause {
         Cause::Unsupported(format!("the request, and returned {}", name_of(code)))
     }
 
     /// Returns the kind of failure, if the check should have been possible. Other causes also occur on a healthy cluster.
-    pub fn failure(&self) -> Option<Failure> {
+    pub(super) fn failure(&self) -> Option<Failure> {
         match self {
             Cause::Permission(_) => Some(Failure::Permission),
             Cause::Failed(_) => Some(Failure::Failed),
@@ -50,7 +50,7 @@ impl Cause {
         }
     }
 
-    pub fn id(&self) -> &'static str {
+    pub(super) fn id(&self) -> &'static str {
         match self {
             Cause::Permission(_) => "permission",
             Cause::Failed(_) => "failed",
@@ -80,7 +80,7 @@ pub enum Failure {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Gap {
+pub(crate) struct Gap {
     /// What was not checked. It is printed as "CHECK of SUBJECT", as in "settings of topic orders".
     pub check: &'static str,
     pub subjects: Vec<String>,
@@ -89,25 +89,25 @@ pub struct Gap {
 
 /// Collects the checks that could not be made. The concurrent requests of one task share it.
 #[derive(Debug, Default)]
-pub struct Gaps(RefCell<BTreeMap<(Cause, &'static str), BTreeSet<String>>>);
+pub(super) struct Gaps(RefCell<BTreeMap<(Cause, &'static str), BTreeSet<String>>>);
 
 impl Gaps {
-    pub fn add(&self, check: &'static str, cause: Cause, subject: impl Into<String>) {
+    pub(super) fn add(&self, check: &'static str, cause: Cause, subject: impl Into<String>) {
         self.0.borrow_mut().entry((cause, check)).or_default().insert(subject.into());
     }
 
     /// Returns the value of `result`, or records its error as a gap and returns `None`.
-    pub fn note<T>(&self, check: &'static str, subject: impl fmt::Display, result: Result<T, Cause>) -> Option<T> {
+    pub(super) fn note<T>(&self, check: &'static str, subject: impl fmt::Display, result: Result<T, Cause>) -> Option<T> {
         result.map_err(|cause| self.add(check, cause, subject.to_string())).ok()
     }
 
     /// Whether a request was denied that needs one of the matching permissions.
-    pub fn has_denial(&self, matches: impl Fn(Permission) -> bool) -> bool {
+    pub(crate) fn has_denial(&self, matches: impl Fn(Permission) -> bool) -> bool {
         self.0.borrow().keys().any(|(cause, _)| matches!(cause, Cause::Permission(it) if matches(*it)))
     }
 
     /// Changes the cause of each denial for whose subject the user turns out to have the permission.
-    pub fn mark_withheld(&self, is_granted: impl Fn(Permission, &str) -> bool) {
+    pub(crate) fn mark_withheld(&self, is_granted: impl Fn(Permission, &str) -> bool) {
         for ((cause, check), subjects) in self.0.take() {
             for subject in subjects {
                 let is_withheld = matches!(cause, Cause::Permission(it) if is_granted(it, &subject));
@@ -116,7 +116,7 @@ impl Gaps {
         }
     }
 
-    pub fn into_list(self) -> Vec<Gap> {
+    pub(crate) fn into_list(self) -> Vec<Gap> {
         let gaps = self.0.into_inner().into_iter();
         gaps.map(|((cause, check), subjects)| Gap { check, subjects: Vec::from_iter(subjects), cause }).collect()
     }

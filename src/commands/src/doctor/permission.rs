@@ -3,7 +3,7 @@
 use std::fmt;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Permission {
+pub(super) enum Permission {
     DescribeCluster,
     DescribeClusterConfigs,
     DescribeAllTopics,
@@ -17,17 +17,17 @@ pub enum Permission {
 }
 
 impl Permission {
-    pub fn is_on_cluster(self) -> bool {
+    pub(crate) fn is_on_cluster(self) -> bool {
         matches!(self, Permission::DescribeCluster | Permission::DescribeClusterConfigs)
     }
 
-    pub fn is_on_one_topic(self) -> bool {
+    pub(crate) fn is_on_one_topic(self) -> bool {
         matches!(self, Permission::DescribeTopic | Permission::DescribeTopicConfigs | Permission::ReadTopic)
     }
 
     /// Whether `operations`, the authorized operations that a broker reports for the resource, include this one. A
     /// negative value means that the broker does not report them.
-    pub fn is_among(self, operations: i32) -> bool {
+    pub(crate) fn is_among(self, operations: i32) -> bool {
         // The codes of Kafka's `AclOperation`.
         let code = match self {
             Permission::ReadTopic => 3,

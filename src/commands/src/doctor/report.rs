@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 const SHOWN_MAX: usize = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub(crate) enum Verdict {
     NoProblem,
     /// No problem was found, but a part of the check has failed.
     Incomplete,
@@ -22,19 +22,19 @@ pub enum Verdict {
 }
 
 #[derive(Debug)]
-pub struct Report<'a> {
+pub(crate) struct Report<'a> {
     snapshot: &'a Snapshot,
     findings: Vec<Finding>,
     gaps: Vec<Gap>,
 }
 
 impl<'a> Report<'a> {
-    pub fn new(snapshot: &'a Snapshot, mut findings: Vec<Finding>, gaps: Vec<Gap>) -> Report<'a> {
+    pub(crate) fn new(snapshot: &'a Snapshot, mut findings: Vec<Finding>, gaps: Vec<Gap>) -> Report<'a> {
         findings.sort_by(|a, b| (a.severity, &a.kind).cmp(&(b.severity, &b.kind)));
         Report { snapshot, findings, gaps }
     }
 
-    pub fn verdict(&self, allowed: &[Failure]) -> Verdict {
+    pub(crate) fn verdict(&self, allowed: &[Failure]) -> Verdict {
         if self.count(Severity::Problem) > 0 {
             Verdict::Problem
         } else if self.gaps.iter().filter_map(|gap| gap.cause.failure()).any(|it| !allowed.contains(&it)) {
@@ -48,7 +48,7 @@ impl<'a> Report<'a> {
         self.findings.iter().filter(|it| it.severity == severity).count()
     }
 
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let Snapshot { cluster_id, brokers, topics, group_count, .. } = self.snapshot;
         let sizes = [counted(brokers.len(), "broker"), counted(topics.len(), "topic"), counted(*group_count, "group")];
         let mut lines =
@@ -77,7 +77,7 @@ impl<'a> Report<'a> {
         format!("Found {found}{rest}.")
     }
 
-    pub fn json(&self) -> String {
+    pub(crate) fn json(&self) -> String {
         let report = json!({
             "cluster_id": self.snapshot.cluster_id,
             "problems": self.count(Severity::Problem),

@@ -1,15 +1,15 @@
 //! The state that was read from the cluster. Plain data. Missing values are unknown, and rules infer nothing from them.
 
-pub use crate::address::AddressFault;
+pub(super) use crate::address::AddressFault;
 use ottla_client::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
-pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub(crate) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
 #[derive(Clone, Debug, Default)]
-pub struct Snapshot {
+pub(super) struct Snapshot {
     /// The options with which a console tool reaches this cluster.
     pub tool_options: String,
     pub cluster_id: Option<String>,
@@ -37,23 +37,23 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    pub fn partitions(&self) -> impl Iterator<Item = (&str, &Topic, &Partition)> {
+    pub(super) fn partitions(&self) -> impl Iterator<Item = (&str, &Topic, &Partition)> {
         self.topics.iter().flat_map(|(name, topic)| topic.partitions.iter().map(move |it| (name.as_str(), topic, it)))
     }
 
-    pub fn broker_settings(&self) -> impl Iterator<Item = &BrokerSettings> {
+    pub(crate) fn broker_settings(&self) -> impl Iterator<Item = &BrokerSettings> {
         self.brokers.values().filter_map(|it| it.settings.as_ref())
     }
 
     /// Returns true only if the cluster is known to have no authorizer.
-    pub fn has_no_authorizer(&self) -> bool {
+    pub(crate) fn has_no_authorizer(&self) -> bool {
         self.broker_settings().next().is_some() && self.broker_settings().all(|it| it.has_no_authorizer)
     }
 }
 
 /// The controllers that vote. It is empty if the active controller could not be asked.
 #[derive(Clone, Debug, Default)]
-pub struct Quorum {
+pub(super) struct Quorum {
     pub voter_count: usize,
     /// The voters that do not follow the active controller.
     pub silent: BTreeSet<i32>,
@@ -62,13 +62,13 @@ pub struct Quorum {
 /// Whether the user appears to see everything. Listings silently omit what the user may not describe, so a field is
 /// true if there is no sign of such omissions.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Visibility {
+pub(super) struct Visibility {
     pub has_all_topics: bool,
     pub has_all_transactional_ids: bool,
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct Broker {
+pub(super) struct Broker {
     /// The advertised address.
     pub address: String,
     pub fault: Option<AddressFault>,
@@ -79,7 +79,7 @@ pub struct Broker {
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct BrokerSettings {
+pub(super) struct BrokerSettings {
     pub has_no_authorizer: bool,
     pub offsets_replication_factor: Option<usize>,
     pub transactions_replication_factor: Option<usize>,
@@ -87,7 +87,7 @@ pub struct BrokerSettings {
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct Disk {
+pub(super) struct Disk {
     pub path: String,
     pub is_offline: bool,
     /// The volume's disk space, which brokers before Kafka 3.3 do not report.
@@ -98,13 +98,13 @@ pub struct Disk {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct Volume {
+pub(super) struct Volume {
     pub total_bytes: u64,
     pub free_bytes: u64,
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct Topic {
+pub(super) struct Topic {
     pub is_internal: bool,
     /// The partitions, sorted by index.
     pub partitions: Vec<Partition>,
@@ -115,7 +115,7 @@ pub struct Topic {
 }
 
 #[derive(Clone, Debug)]
-pub struct Partition {
+pub(super) struct Partition {
     pub index: i32,
     pub leader: Leader,
     pub replicas: Vec<i32>,
@@ -125,7 +125,7 @@ pub struct Partition {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Leader {
+pub(super) enum Leader {
     Broker(i32),
     /// There is a leader, but it does not have the listener that this command uses.
     Unlisted,
@@ -133,7 +133,7 @@ pub enum Leader {
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct GroupView {
+pub(super) struct GroupView {
     pub state: String,
     /// The group epoch, which classic groups do not report.
     pub epoch: Option<i32>,
@@ -142,7 +142,7 @@ pub struct GroupView {
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct Member {
+pub(super) struct Member {
     pub id: String,
     pub client_id: String,
     pub host: String,
@@ -153,7 +153,7 @@ pub struct Member {
 /// Offsets and transactions at one point in time. All partitions are queried before any coordinator, because the rule
 /// for hanging transactions depends on that order.
 #[derive(Clone, Debug, Default)]
-pub struct Sample {
+pub(super) struct Sample {
     /// The offsets of each partition. The second sample includes only the partitions that were blocked or had a
     /// committed offset in the first.
     pub offsets: BTreeMap<TopicPartition, Offsets>,
@@ -173,7 +173,7 @@ pub struct Sample {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Offsets {
+pub(super) struct Offsets {
     pub log_start: i64,
     pub last_stable: i64,
     pub high_watermark: i64,
@@ -181,14 +181,14 @@ pub struct Offsets {
 
 impl Offsets {
     /// Whether an open transaction keeps records from `read_committed` consumers.
-    pub fn is_blocked(&self) -> bool {
+    pub(crate) fn is_blocked(&self) -> bool {
         self.last_stable < self.high_watermark
     }
 }
 
 /// An open transaction as a partition knows it.
 #[derive(Clone, Copy, Debug)]
-pub struct OpenWrite {
+pub(super) struct OpenWrite {
     pub producer_id: i64,
     pub start_offset: i64,
     /// The timestamp of the producer's last write. It is unreliable, because the producer chooses it.
@@ -197,7 +197,7 @@ pub struct OpenWrite {
 
 /// A transaction as its coordinator knows it.
 #[derive(Clone, Debug)]
-pub struct Transaction {
+pub(super) struct Transaction {
     pub id: String,
     pub state: String,
     pub start_ms: i64,

@@ -4,7 +4,7 @@ use ottla_os::shell;
 use std::fmt::Write;
 
 /// Escapes control characters, and those that are invisible or change the direction of text.
-pub fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
         match is_printable(c) {
@@ -16,7 +16,7 @@ pub fn printable(text: &str) -> String {
 }
 
 /// Like [`printable`], for serialized JSON, whose value is preserved. Serializers escape only code points below 32.
-pub fn printable_json(json: &str) -> String {
+pub(crate) fn printable_json(json: &str) -> String {
     let mut out = String::with_capacity(json.len());
     for c in json.chars() {
         if c == '\n' || is_printable(c) {
@@ -36,7 +36,7 @@ fn is_printable(c: char) -> bool {
 }
 
 /// Quotes one argument of a command that the user may paste into a shell.
-pub fn quoted(word: &str) -> String {
+pub(crate) fn quoted(word: &str) -> String {
     if shell::RUNS_BATCH_FILES {
         return shell::quoted(if is_quotable_on_windows(word) { word } else { "(insert the name here)" });
     }
@@ -57,7 +57,7 @@ fn is_quotable_on_windows(word: &str) -> bool {
 
 /// Formats an option and its quoted value. A value that starts with a dash is attached with `=`, so that it is not
 /// mistaken for another option.
-pub fn option(name: &str, value: &str) -> String {
+pub(crate) fn option(name: &str, value: &str) -> String {
     format!("{name}{}{}", if value.starts_with('-') { '=' } else { ' ' }, quoted(value))
 }
 

@@ -24,7 +24,7 @@ pub const SUFFIX: &str = ".checkpoint";
 const PARTIAL_SUFFIX: &str = ".checkpoint.part";
 const DELETE_SUFFIX: &str = ".checkpoint.deleted";
 /// Name of the file with the first records of a new cluster before 4.4, in the metadata log directory.
-pub const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
+pub(crate) const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
 /// The maximum number of records in one data batch.
 const RECORDS_PER_BATCH_MAX: usize = 1024;
 /// A large snapshot is synced after each piece of this size, so that a sync of the entry log on the same disk waits for

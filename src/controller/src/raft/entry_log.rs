@@ -291,7 +291,7 @@ impl EntryLog {
     }
 
     /// Returns a sync of everything written so far, which can run on another thread.
-    pub fn begin_sync(&self) -> EntrySync {
+    pub(crate) fn begin_sync(&self) -> EntrySync {
         // Sync the parent directory too, because the log's directory may also have just been created.
         let dirs = self.dir.ancestors().take(if self.dir_entry_unsynced { 2 } else { 0 });
         EntrySync {
@@ -324,7 +324,7 @@ impl EntryLog {
     }
 
     /// Whether the recovered contents still need a sync before they can be relied on.
-    pub fn is_found_unsynced(&self) -> bool {
+    pub(crate) fn is_found_unsynced(&self) -> bool {
         self.found_unsynced
     }
 

@@ -57,7 +57,7 @@ pub fn write_bootstrap(
 
 /// The records that an empty log starts with: those of the snapshot 0-0, else of `bootstrap.checkpoint`, else this
 /// release's defaults.
-pub fn read_bootstrap(storage: &dyn Storage, log_dir: &Path) -> Result<Vec<VersionedRecord>, RecoveryError> {
+pub(crate) fn read_bootstrap(storage: &dyn Storage, log_dir: &Path) -> Result<Vec<VersionedRecord>, RecoveryError> {
     let places = [
         (metadata_partition_dir(log_dir), SnapshotId::BOOTSTRAP.file_name()),
         (log_dir.to_owned(), BOOTSTRAP_FILE.to_owned()),

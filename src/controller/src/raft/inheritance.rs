@@ -33,7 +33,7 @@ pub const END_OFFSET_MAX: i64 = (1 << (OFFSET_BITS - 1)) - 1;
 pub const EPOCH_MAX: i32 = (1 << (63 - OFFSET_BITS)) - 2;
 /// How far raft's terms start above the last epoch that a voter knows. An absent voter or a broker may know later
 /// epochs, and `quorum-state` may have been removed. No number may be both a Kafka epoch and a raft term.
-pub const EPOCH_MARGIN: u64 = 100;
+pub(crate) const EPOCH_MARGIN: u64 = 100;
 /// Holds the leader's snapshot (index, term, data) while it replaces the log. Kafka ignores the file.
 const FILE_NAME: &str = "ottla-inheritance";
 
@@ -46,7 +46,7 @@ pub fn index_of(end: SnapshotId) -> Result<u64, RecoveryError> {
 }
 
 /// Decodes the end offset from an index and its term; `None` for the index of an ordinary entry.
-pub fn end_offset_of(index: u64, term: u64) -> Option<i64> {
+pub(crate) fn end_offset_of(index: u64, term: u64) -> Option<i64> {
     ((index >> OFFSET_BITS).checked_sub(1) == Some(term)).then_some((index % (1 << OFFSET_BITS)) as i64)
 }
 
@@ -58,7 +58,7 @@ pub fn begin(storage: &dyn Storage, dir: &Path, snapshot: &PeerSnapshot) -> io::
 
 /// Returns the marker that starts the entry log after the leader's snapshot. `own` supplies this voter's identity and
 /// vote.
-pub fn marker_after(snapshot: &PeerSnapshot, id: SnapshotId, own: Marker) -> Marker {
+pub(crate) fn marker_after(snapshot: &PeerSnapshot, id: SnapshotId, own: Marker) -> Marker {
     let index = snapshot.index;
     let term = snapshot.term;
     let vote = Vote { commit: index, ..own.vote };

@@ -72,7 +72,7 @@ impl Default for MetadataLogConfig {
 
 /// `__cluster_metadata-0` in Kafka's log format.
 #[derive(Debug)]
-pub struct KafkaMetadataLog {
+pub(crate) struct KafkaMetadataLog {
     log: ottla_storage::log::Log,
     storage: Arc<dyn Storage>,
     config: MetadataLogConfig,
@@ -81,7 +81,7 @@ pub struct KafkaMetadataLog {
 impl KafkaMetadataLog {
     /// Opens or creates the log in `dir`. Records below `kept_end` were flushed, and are not truncated even if they are
     /// corrupt. Every later batch is validated.
-    pub fn open(
+    pub(crate) fn open(
         storage: Arc<dyn Storage>,
         dir: &Path,
         config: MetadataLogConfig,
@@ -112,17 +112,17 @@ impl KafkaMetadataLog {
     }
 
     /// The log itself, for readers: observers fetch from its snapshot.
-    pub fn log(&mut self) -> &mut ottla_storage::log::Log {
+    pub(crate) fn log(&mut self) -> &mut ottla_storage::log::Log {
         &mut self.log
     }
 
     /// Leader epoch of the batch with `offset`, where the log knows it.
-    pub fn epoch_at(&self, offset: i64) -> Option<i32> {
+    pub(crate) fn epoch_at(&self, offset: i64) -> Option<i32> {
         self.log.epochs().epoch_for_offset(offset)
     }
 
     /// Advances the log start offset to `offset`, where a snapshot ends, and deletes the segments before it.
-    pub fn trim_to(&mut self, offset: i64, now: Now) -> Result<(), MetadataLogError> {
+    pub(crate) fn trim_to(&mut self, offset: i64, now: Now) -> Result<(), MetadataLogError> {
         self.log.set_high_watermark(self.log.log_end_offset());
         self.log.increment_log_start_offset(offset).map_err(failed)?;
         self.log.delete_old_segments(now).map_err(failed)?;

@@ -42,7 +42,7 @@ pub mod quorum_state;
 pub mod recovery;
 pub mod served_log;
 pub mod snapshot;
-pub mod store;
+pub(crate) mod store;
 pub mod survivor;
 #[cfg(test)]
 mod tests;

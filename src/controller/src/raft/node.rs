@@ -190,7 +190,7 @@ pub struct Progress {
 
 /// A change of this voter's role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LeadershipChange {
+pub(crate) enum LeadershipChange {
     /// The node leads the term, and has everything that was committed before it.
     Gained {
         term: u64,
@@ -319,7 +319,7 @@ impl RaftNode {
         Ok(node)
     }
 
-    pub fn is_sole_voter(&self) -> bool {
+    pub(crate) fn is_sole_voter(&self) -> bool {
         self.control.voters.is_only(self.identity.node_id) && self.is_voter()
     }
 
@@ -329,7 +329,7 @@ impl RaftNode {
     }
 
     /// Starts an election now. A sole voter has won when this returns.
-    pub fn campaign(&mut self) -> Result<(), RaftError> {
+    pub(crate) fn campaign(&mut self) -> Result<(), RaftError> {
         self.check()?;
         self.raw.campaign()?;
         self.pin_election_timeout();
@@ -356,7 +356,7 @@ impl RaftNode {
     }
 
     /// Returns the voters with their directory ids. An id is zero if neither the log nor a message has supplied it.
-    pub fn known_voters(&self) -> &VoterSet {
+    pub(crate) fn known_voters(&self) -> &VoterSet {
         &self.known_voters
     }
 
@@ -366,7 +366,7 @@ impl RaftNode {
     }
 
     /// `kraft.version` once everything proposed is committed. Valid only on the leader.
-    pub fn proposed_kraft_version(&self) -> i16 {
+    pub(crate) fn proposed_kraft_version(&self) -> i16 {
         self.proposed_control.kraft_version
     }
 
@@ -385,7 +385,7 @@ impl RaftNode {
     }
 
     /// Returns the time of the next tick; `None` while a sole voter leads without observers.
-    pub fn next_deadline_ms(&self) -> Option<u64> {
+    pub(crate) fn next_deadline_ms(&self) -> Option<u64> {
         if self.is_alone() {
             return None;
         }
@@ -450,7 +450,7 @@ impl RaftNode {
     /// Reports once that this voter gained or lost the leadership. It is gained when an entry of the term, and so
     /// everything committed before, is in the metadata log. A sole voter gains it at once: none of its entries can be
     /// lost.
-    pub fn leadership_change(&mut self, now: Now) -> Result<Option<LeadershipChange>, RaftError> {
+    pub(crate) fn leadership_change(&mut self, now: Now) -> Result<Option<LeadershipChange>, RaftError> {
         self.check()?;
         let leads = self.is_leader().then_some(self.raw.raft.term);
         if let Some(ended) = self.leading.take_if(|leading| Some(leading.term) != leads)
@@ -518,7 +518,7 @@ impl RaftNode {
 
     /// Proposes that `voters` are kept in the log from now on: `kraft.version` goes from 0 to `level`. This node's
     /// entry in `voters` is replaced by its current identity and endpoints.
-    pub fn upgrade_kraft_version(&mut self, level: i16, voters: &VoterSet, now: Now) -> Result<(), RaftError> {
+    pub(crate) fn upgrade_kraft_version(&mut self, level: i16, voters: &VoterSet, now: Now) -> Result<(), RaftError> {
         self.proposed_control = ControlState {
             kraft_version: level,
             voters: voters.with(self.identity.voter(&self.own_endpoints)),

@@ -323,7 +323,7 @@ impl Observer {
     }
 
     /// Installs the leader's snapshot in place of the log.
-    pub fn on_snapshot(&mut self, id: SnapshotId, bytes: &Bytes, now: Now) -> Result<(), ObserverError> {
+    pub(crate) fn on_snapshot(&mut self, id: SnapshotId, bytes: &Bytes, now: Now) -> Result<(), ObserverError> {
         self.check_truncation(id.end_offset)?;
         let name = id.file_name();
         let failed = |error| ObserverError::Snapshot { name: name.clone(), error };

@@ -32,7 +32,7 @@ pub struct Store {
 }
 
 /// The batch that an entry carries: its data, or the context of a configuration change.
-pub fn batch_of(entry: &Entry) -> Option<&bytes::Bytes> {
+pub(crate) fn batch_of(entry: &Entry) -> Option<&bytes::Bytes> {
     let bytes = match entry.entry_type {
         EntryType::EntryNormal => &entry.data,
         EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => &entry.context,
@@ -64,7 +64,7 @@ impl Store {
         }
     }
 
-    pub fn set_vote(&mut self, vote: Vote) {
+    pub(crate) fn set_vote(&mut self, vote: Vote) {
         self.vote = vote;
     }
 
@@ -73,7 +73,7 @@ impl Store {
     }
 
     /// Notes how far entries are committed.
-    pub fn set_commit(&mut self, index: u64) {
+    pub(crate) fn set_commit(&mut self, index: u64) {
         self.vote.commit = self.vote.commit.max(index);
     }
 
@@ -88,7 +88,7 @@ impl Store {
     }
 
     /// End of the metadata log after entry `index`.
-    pub fn end_offset_at(&self, index: u64) -> Option<i64> {
+    pub(crate) fn end_offset_at(&self, index: u64) -> Option<i64> {
         if index == self.marker.index {
             return Some(self.marker.end_offset);
         }
@@ -101,7 +101,7 @@ impl Store {
     }
 
     /// Checksum of the last batch up to entry `index`; 0 when it is not known.
-    pub fn crc_at(&self, index: u64) -> u32 {
+    pub(crate) fn crc_at(&self, index: u64) -> u32 {
         self.get(index).map_or(0, |stored| stored.end_crc)
     }
 
@@ -117,7 +117,7 @@ impl Store {
 
     /// Returns the marker for a compaction. Entries up to `applied` may be dropped, but the newest `keep` bytes are
     /// retained for voters that lag slightly.
-    pub fn marker_to_truncate_at(&self, applied: u64, keep: u64) -> Option<Marker> {
+    pub(crate) fn marker_to_truncate_at(&self, applied: u64, keep: u64) -> Option<Marker> {
         let mut kept = 0;
         let newest = self.entries.iter().rev().take_while(|stored| {
             let fits = kept <= keep;
@@ -165,7 +165,7 @@ impl Store {
     }
 
     /// Whether a snapshot is being made for a voter, or the voter has not confirmed it yet.
-    pub fn is_snapshot_under_way(&self) -> bool {
+    pub(crate) fn is_snapshot_under_way(&self) -> bool {
         self.wants_snapshot() || self.snapshot.is_some()
     }
 
@@ -176,7 +176,7 @@ impl Store {
     }
 
     /// Drops the snapshot once no voter needs it.
-    pub fn drop_snapshot(&mut self) {
+    pub(crate) fn drop_snapshot(&mut self) {
         self.snapshot = None;
         self.wants_snapshot.set(false);
     }

@@ -38,15 +38,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The number of offsets that a recovery skips. Broker epochs are offsets too.
-pub const OFFSET_MARGIN: i64 = 100_000_000;
+pub(crate) const OFFSET_MARGIN: i64 = 100_000_000;
 /// The number of raft indexes that a recovery skips.
 pub(crate) const INDEX_MARGIN: u64 = 1 << 30;
 /// The number of quorum epochs that a recovery skips.
 const TERM_MARGIN: i32 = 10_000;
 /// The number of leader epochs and partition epochs that a recovery skips in each partition.
-pub const PARTITION_EPOCH_MARGIN: i32 = 100_000;
+pub(crate) const PARTITION_EPOCH_MARGIN: i32 = 100_000;
 /// The number of producer ids that a recovery skips.
-pub const PRODUCER_ID_MARGIN: i64 = 1_000_000_000;
+pub(crate) const PRODUCER_ID_MARGIN: i64 = 1_000_000_000;
 /// The name of the backup until it is complete. Ottla and Kafka skip directories named after the metadata topic.
 const PARTIAL_COPY: &str = "__cluster_metadata-0.partial-delete";
 

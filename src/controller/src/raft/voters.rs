@@ -91,7 +91,7 @@ impl VoterSet {
     }
 
     /// Whether `id` is the only voter.
-    pub fn is_only(&self, id: i32) -> bool {
+    pub(crate) fn is_only(&self, id: i32) -> bool {
         self.voters.len() == 1 && self.get(id).is_some()
     }
 
@@ -168,7 +168,7 @@ impl ControlState {
     }
 
     /// Applies a batch, if it is a control batch.
-    pub fn replay_batch(&mut self, bytes: &[u8]) -> Result<(), BatchCodecError> {
+    pub(crate) fn replay_batch(&mut self, bytes: &[u8]) -> Result<(), BatchCodecError> {
         if !BatchHeader::parse(bytes)?.is_control() {
             return Ok(());
         }

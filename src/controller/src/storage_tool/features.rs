@@ -105,7 +105,7 @@ pub fn name_and_level(argument: &str) -> Result<(String, i16), Rejected> {
 }
 
 /// Returns a new cluster's metadata version: the requested release or `metadata.version` level, or else the latest.
-pub fn effective_release(
+pub(crate) fn effective_release(
     release: Option<MetadataVersion>,
     levels: &BTreeMap<String, i16>,
     unstable: bool,

@@ -5,7 +5,7 @@
 
 pub mod credentials;
 pub mod features;
-pub mod formatter;
+pub(crate) mod formatter;
 pub mod info;
 pub mod voters;
 

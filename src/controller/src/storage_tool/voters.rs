@@ -43,7 +43,7 @@ impl DynamicVoters {
     }
 
     /// Converts the voters to their form in the log.
-    pub fn to_voter_set(&self, listener: &str) -> VoterSet {
+    pub(crate) fn to_voter_set(&self, listener: &str) -> VoterSet {
         VoterSet::new(self.0.values().map(|voter| Voter {
             id: voter.node_id,
             directory_id: voter.directory_id,

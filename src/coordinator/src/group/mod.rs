@@ -40,7 +40,8 @@ mod types;
 mod tests;
 
 pub use api::{GroupRequest, GroupResponse, Requester};
-pub use classic::{CONSUMER_PROTOCOL_TYPE, ClassicGroup, ClassicGroupMember, ClassicGroupState};
+pub use classic::{ClassicGroup, ClassicGroupMember, ClassicGroupState};
+pub(crate) use classic::CONSUMER_PROTOCOL_TYPE;
 pub use config::GroupConfig;
 pub use events::{AppendCompletion, Deadline, TimerKey, TimerTask};
 pub use expected_members::ExpectedMembers;
@@ -51,7 +52,7 @@ pub use types::{GroupState, GroupType};
 /// A coordinator shard of `__consumer_offsets`.
 pub type GroupShard = super::runtime::Shard<GroupCoordinator>;
 /// The replies, writes and timers of one operation. It gives no access to the coordinator's state.
-pub type GroupCx<'a> = super::runtime::Cx<'a, GroupCoordinator>;
+pub(crate) type GroupCx<'a> = super::runtime::Cx<'a, GroupCoordinator>;
 
 /// Debug builds check a group of up to this many members fully after each operation. A larger group is checked fully
 /// once per rebalance, or tests with thousands of members would take quadratic time.

@@ -74,7 +74,7 @@ impl CoordinatorRecord {
     }
 
     /// About how many bytes the record takes in the log.
-    pub fn estimated_size(&self) -> usize {
+    pub(crate) fn estimated_size(&self) -> usize {
         const FRAME: usize = 32;
         let key = match &self.key {
             CoordinatorRecordKey::OffsetCommit(key) => key.group.len() + key.topic.len(),
@@ -113,12 +113,12 @@ pub fn offset_commit(group: &str, topic: &str, partition: i32, offset: &OffsetAn
 }
 
 /// The record that deletes a committed offset.
-pub fn offset_commit_tombstone(group: &str, topic: &str, partition: i32) -> CoordinatorRecord {
+pub(crate) fn offset_commit_tombstone(group: &str, topic: &str, partition: i32) -> CoordinatorRecord {
     CoordinatorRecord { key: offset_key(group, topic, partition), value: None }
 }
 
 /// The record of a generation of a classic group.
-pub fn group_metadata(group: &str, value: GroupMetadataValue) -> CoordinatorRecord {
+pub(crate) fn group_metadata(group: &str, value: GroupMetadataValue) -> CoordinatorRecord {
     CoordinatorRecord {
         key: GroupMetadataKey { group: group.to_owned() }.into(),
         value: Some((value.into(), GROUP_METADATA_VALUE_VERSION)),
@@ -126,7 +126,7 @@ pub fn group_metadata(group: &str, value: GroupMetadataValue) -> CoordinatorReco
 }
 
 /// The first record of a new classic group.
-pub fn empty_group_metadata(group: &str, current_state_timestamp_ms: i64) -> CoordinatorRecord {
+pub(crate) fn empty_group_metadata(group: &str, current_state_timestamp_ms: i64) -> CoordinatorRecord {
     let value = GroupMetadataValue {
         protocol: None,
         leader: None,

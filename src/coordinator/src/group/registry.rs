@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 /// A group of any type.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Group {
+pub(super) enum Group {
     /// Joined by JoinGroup, or created by commits alone.
     Classic(Box<ClassicGroup>),
     /// Joined by ShareGroupHeartbeat.
@@ -40,7 +40,7 @@ macro_rules! match_group {
 pub(super) use match_group;
 
 impl Group {
-    pub fn group_type(&self) -> GroupType {
+    pub(super) fn group_type(&self) -> GroupType {
         match self {
             Group::Classic(_) => GroupType::Classic,
             Group::Share(_) => GroupType::Share,
@@ -49,12 +49,12 @@ impl Group {
         }
     }
 
-    pub fn state(&self) -> GroupState {
+    pub(super) fn state(&self) -> GroupState {
         match_group!(self, group => group.state.into(), group => group.state())
     }
 
     /// Whether the group may be deleted: it has no members, and no share states.
-    pub fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         match self {
             Group::Classic(group) => group.state == ClassicGroupState::Empty,
             Group::Share(group) => group.may_be_deleted(),
@@ -63,7 +63,7 @@ impl Group {
         }
     }
 
-    pub fn is_subscribed_to(&self, topic: &str) -> bool {
+    pub(super) fn is_subscribed_to(&self, topic: &str) -> bool {
         match self {
             Group::Classic(group) => group.is_subscribed_to(topic),
             Group::Share(_) => true,
@@ -73,13 +73,13 @@ impl Group {
     }
 
     /// The records that delete the group.
-    pub fn tombstones(&self) -> Vec<CoordinatorRecord> {
+    pub(super) fn tombstones(&self) -> Vec<CoordinatorRecord> {
         match_group!(self, group => vec![group_metadata_tombstone(&group.group_id)], group => group.tombstones())
     }
 }
 
 /// A kind of group with its variant of [`Group`].
-pub trait Registered: GroupKind {
+pub(super) trait Registered: GroupKind {
     fn of(group: &Group) -> Option<&ModernGroup<Self>>;
     fn of_mut(group: &mut Group) -> Option<&mut ModernGroup<Self>>;
     fn wrap(group: ModernGroup<Self>) -> Group;
@@ -121,7 +121,7 @@ struct Slot {
 
 /// All groups of a shard, by id.
 #[derive(Debug, Default)]
-pub struct GroupRegistry {
+pub(crate) struct GroupRegistry {
     slots: BTreeMap<Arc<str>, Slot>,
     uncommitted: VecDeque<(i64, Arc<str>)>,
     high_watermark: i64,
@@ -129,33 +129,33 @@ pub struct GroupRegistry {
 
 impl GroupRegistry {
     /// The group at the end of the log.
-    pub fn latest(&self, group_id: &str) -> Option<&Group> {
+    pub(crate) fn latest(&self, group_id: &str) -> Option<&Group> {
         self.slots.get(group_id)?.latest.as_ref()
     }
 
     /// Returns a mutable reference to the group at the end of the log.
-    pub fn latest_mut(&mut self, group_id: &str) -> Option<&mut Group> {
+    pub(crate) fn latest_mut(&mut self, group_id: &str) -> Option<&mut Group> {
         self.slots.get_mut(group_id)?.latest.as_mut()
     }
 
     /// The group at the high watermark.
-    pub fn committed(&self, group_id: &str) -> Option<&Group> {
+    pub(crate) fn committed(&self, group_id: &str) -> Option<&Group> {
         self.committed_of(self.slots.get(group_id)?)
     }
 
     /// The group at the end of the log, if it is of the kind `K`.
-    pub fn latest_of<K: Registered>(&self, group_id: &str) -> Option<&ModernGroup<K>> {
+    pub(crate) fn latest_of<K: Registered>(&self, group_id: &str) -> Option<&ModernGroup<K>> {
         K::of(self.latest(group_id)?)
     }
 
     /// The group at the high watermark, which must be of the kind `K`.
-    pub fn committed_as<K: Registered>(&self, group_id: &str) -> Result<&ModernGroup<K>, ApiError> {
+    pub(crate) fn committed_as<K: Registered>(&self, group_id: &str) -> Result<&ModernGroup<K>, ApiError> {
         let group = self.committed(group_id);
         group.and_then(K::of).ok_or_else(|| group_not_found::<K>(group_id, group.is_some()))
     }
 
     /// The group at the end of the log, for an operation of the kind `K`.
-    pub fn existing<K: Registered>(&mut self, group_id: &str) -> Existing<'_, K> {
+    pub(crate) fn existing<K: Registered>(&mut self, group_id: &str) -> Existing<'_, K> {
         match self.latest_mut(group_id) {
             None => Existing::Missing,
             Some(Group::Classic(group)) => Existing::Classic(group),
@@ -164,30 +164,30 @@ impl GroupRegistry {
     }
 
     /// All groups at the end of the log.
-    pub fn iter_latest(&self) -> impl Iterator<Item = (&Arc<str>, &Group)> {
+    pub(crate) fn iter_latest(&self) -> impl Iterator<Item = (&Arc<str>, &Group)> {
         self.slots.iter().filter_map(|(group_id, slot)| slot.latest.as_ref().map(|group| (group_id, group)))
     }
 
     /// Iterates mutably over all groups at the end of the log.
-    pub fn iter_latest_mut(&mut self) -> impl Iterator<Item = &mut Group> {
+    pub(crate) fn iter_latest_mut(&mut self) -> impl Iterator<Item = &mut Group> {
         self.slots.values_mut().filter_map(|slot| slot.latest.as_mut())
     }
 
     /// All groups at the high watermark.
-    pub fn iter_committed(&self) -> impl Iterator<Item = (&Arc<str>, &Group)> {
+    pub(crate) fn iter_committed(&self) -> impl Iterator<Item = (&Arc<str>, &Group)> {
         self.slots.iter().filter_map(|(group_id, slot)| self.committed_of(slot).map(|group| (group_id, group)))
     }
 
     /// Makes a group whose record is about to be appended. See [`GroupRegistry::written`] and
     /// [`GroupRegistry::forget_unwritten`].
-    pub fn create_unwritten(&mut self, group_id: &str, wall_ms: i64) {
+    pub(crate) fn create_unwritten(&mut self, group_id: &str, wall_ms: i64) {
         let key: Arc<str> = Arc::from(group_id);
         let group = Group::Classic(Box::new(ClassicGroup::new(key.clone(), wall_ms)));
         self.change(key, Some(group), UNWRITTEN);
     }
 
     /// Stores the `offset` at which the first record of a previously unwritten group was appended.
-    pub fn written(&mut self, group_id: &Arc<str>, offset: i64) {
+    pub(crate) fn written(&mut self, group_id: &Arc<str>, offset: i64) {
         if let Some(slot) = self.slots.get_mut(group_id)
             && slot.changed_at == UNWRITTEN
         {
@@ -197,7 +197,7 @@ impl GroupRegistry {
     }
 
     /// Removes an unwritten group after the log rejected its record.
-    pub fn forget_unwritten(&mut self, group_id: &Arc<str>) -> Option<Group> {
+    pub(crate) fn forget_unwritten(&mut self, group_id: &Arc<str>) -> Option<Group> {
         let slot = self.slots.get_mut(group_id).filter(|slot| slot.changed_at == UNWRITTEN)?;
         let group = slot.latest.take();
         // Restore the previous state: no group, or a removal that is not committed yet.
@@ -213,7 +213,7 @@ impl GroupRegistry {
     }
 
     /// Applies the record at `offset`: replaces the group with `group`, or deletes it if `group` is `None`.
-    pub fn put(&mut self, group_id: &str, group: Option<Group>, offset: i64) {
+    pub(crate) fn put(&mut self, group_id: &str, group: Option<Group>, offset: i64) {
         if group.is_none() && self.latest(group_id).is_none() {
             return;
         }
@@ -227,7 +227,7 @@ impl GroupRegistry {
     }
 
     /// Creates a simple group for a commit at `offset`, unless a group with this id exists.
-    pub fn ensure_exists(&mut self, group_id: &str, offset: i64, wall_ms: i64) {
+    pub(crate) fn ensure_exists(&mut self, group_id: &str, offset: i64, wall_ms: i64) {
         if self.latest(group_id).is_none() {
             let group = ClassicGroup::new(Arc::from(group_id), wall_ms);
             self.put(group_id, Some(Group::Classic(Box::new(group))), offset);
@@ -235,7 +235,7 @@ impl GroupRegistry {
     }
 
     /// Advances the high watermark, and drops the group versions that reads can no longer see.
-    pub fn commit(&mut self, high_watermark: i64) {
+    pub(crate) fn commit(&mut self, high_watermark: i64) {
         self.high_watermark = high_watermark;
         while let Some((_, group_id)) = self.uncommitted.pop_front_if(|(offset, _)| *offset < high_watermark) {
             self.settle(&group_id);

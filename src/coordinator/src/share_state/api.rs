@@ -8,7 +8,7 @@ use std::sync::Arc;
 /// The start offset of a share partition that has never been read. `share.auto.offset.reset` decides it.
 pub const UNINITIALIZED_START_OFFSET: i64 = -1;
 /// The count of finished records above the start offset is unknown.
-pub const UNINITIALIZED_DELIVERY_COMPLETE_COUNT: i32 = -1;
+pub(crate) const UNINITIALIZED_DELIVERY_COMPLETE_COUNT: i32 = -1;
 
 /// A partition, as one share group reads it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

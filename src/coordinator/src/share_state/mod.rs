@@ -19,10 +19,7 @@ mod rules;
 #[cfg(test)]
 mod tests;
 
-pub use api::{
-    Operation, OperationOutcome, Prune, SharePartitionKey, ShareState, ShareStateRequest, ShareStateResponse,
-    StateBatch, StateSummary, StateUpdate, UNINITIALIZED_DELIVERY_COMPLETE_COUNT, UNINITIALIZED_START_OFFSET,
-};
+pub use api::{Operation, OperationOutcome, Prune, SharePartitionKey, ShareState, ShareStateRequest, ShareStateResponse, StateBatch, StateSummary, StateUpdate, UNINITIALIZED_START_OFFSET};
 
 use super::memory::{Held, Memory};
 use super::meter::Meter;

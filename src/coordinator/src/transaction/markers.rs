@@ -20,25 +20,25 @@ pub(super) struct Markers {
 }
 
 impl Markers {
-    pub fn new(partitions: &[TopicPartition]) -> Markers {
+    pub(super) fn new(partitions: &[TopicPartition]) -> Markers {
         Markers { unsent: partitions.iter().cloned().collect(), sent: BTreeSet::new(), backoff_ms: 0 }
     }
 
-    pub fn are_written(&self) -> bool {
+    pub(crate) fn are_written(&self) -> bool {
         self.unsent.is_empty() && self.sent.is_empty()
     }
 
-    pub fn has_unsent(&self) -> bool {
+    pub(crate) fn has_unsent(&self) -> bool {
         !self.unsent.is_empty()
     }
 
     /// Whether the partition's marker has yet to be written.
-    pub fn is_missing(&self, partition: &TopicPartition) -> bool {
+    pub(super) fn is_missing(&self, partition: &TopicPartition) -> bool {
         self.unsent.contains(partition) || self.sent.contains(partition)
     }
 
     /// Takes the markers to send now, by leader. A leaderless partition waits; a deleted one needs no marker.
-    pub fn send(&mut self, image: &MetadataImage) -> BTreeMap<i32, Vec<TopicPartition>> {
+    pub(super) fn send(&mut self, image: &MetadataImage) -> BTreeMap<i32, Vec<TopicPartition>> {
         let mut by_leader: BTreeMap<i32, Vec<TopicPartition>> = BTreeMap::new();
         self.unsent.retain(|partition| {
             let Some(found) = image.topic(&partition.0).and_then(|topic| topic.partition(partition.1)) else {
@@ -53,7 +53,7 @@ impl Markers {
         by_leader
     }
 
-    pub fn on_response(&mut self, call: &MarkerCall, errors: &[KafkaError]) {
+    pub(super) fn on_response(&mut self, call: &MarkerCall, errors: &[KafkaError]) {
         for (partition, error) in call.partitions.iter().zip(errors) {
             let Some(partition) = self.sent.take(partition) else { continue };
             match error {
@@ -86,7 +86,7 @@ impl Markers {
         }
     }
 
-    pub fn next_backoff_ms(&mut self) -> u64 {
+    pub(super) fn next_backoff_ms(&mut self) -> u64 {
         self.backoff_ms = (self.backoff_ms * 2).clamp(BACKOFF_MS_MIN, BACKOFF_MS_MAX);
         self.backoff_ms
     }

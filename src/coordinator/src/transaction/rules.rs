@@ -35,7 +35,7 @@ pub(super) struct Rules<'a> {
 }
 
 impl Rules<'_> {
-    pub fn decide(&mut self, known: Option<&Transaction>, operation: &Operation) -> Result<Step, KafkaError> {
+    pub(super) fn decide(&mut self, known: Option<&Transaction>, operation: &Operation) -> Result<Step, KafkaError> {
         match (known, operation) {
             (None, Operation::InitProducerId { timeout_ms, .. }) => Ok(self.first_epoch(*timeout_ms)),
             (None, _) => Err(KafkaError::InvalidProducerIdMapping),
@@ -188,7 +188,7 @@ impl Rules<'_> {
 
     /// Aborts an open transaction and bumps the epoch, which fences its producer. Returns `None` if a new producer id
     /// is needed and none is available.
-    pub fn fence(&mut self, known: &Transaction) -> Option<Transaction> {
+    pub(super) fn fence(&mut self, known: &Transaction) -> Option<Transaction> {
         if self.level >= EPOCH_BUMP_VERSION {
             return self.prepare_with_new_epoch(known, TransactionResult::Abort);
         }
@@ -198,7 +198,7 @@ impl Rules<'_> {
     }
 
     /// Returns the state of the transaction after all its markers are written.
-    pub fn complete(&self, known: &Transaction, result: TransactionResult) -> Transaction {
+    pub(super) fn complete(&self, known: &Transaction, result: TransactionResult) -> Transaction {
         let producer = producer_after(known);
         let next_producer_id = NO_PRODUCER_ID;
         Transaction { producer, next_producer_id, partitions: Vec::new(), ..self.with_state(known, Complete(result)) }

@@ -36,7 +36,7 @@ pub(super) struct Log {
 }
 
 impl History<'_> {
-    pub fn log(&self, index: i32) -> &Log {
+    pub(super) fn log(&self, index: i32) -> &Log {
         static EMPTY: Log = Log { written: 0..0, end: 0, open: 0, markers: Vec::new(), aborted: Vec::new() };
         self.logs.get(&index).unwrap_or(&EMPTY)
     }
@@ -50,20 +50,20 @@ impl History<'_> {
 
 impl Log {
     /// Counts the records at `offsets`, including aborted ones.
-    pub fn records(&self, offsets: &Range<i64>) -> i64 {
+    pub(super) fn records(&self, offsets: &Range<i64>) -> i64 {
         let before = |offset: i64| offset.max(0) - self.markers.partition_point(|it| *it < offset) as i64;
         (before(offsets.end) - before(offsets.start)).max(0)
     }
 
     /// Counts the records of the aborted transactions that end within `offsets`.
-    pub fn aborted(&self, offsets: &Range<i64>) -> i64 {
+    pub(super) fn aborted(&self, offsets: &Range<i64>) -> i64 {
         let before =
             |offset| self.aborted[..self.aborted.partition_point(|it| it.0 < offset)].last().map_or(0, |it| it.1);
         (before(offsets.end) - before(offsets.start)).clamp(0, self.records(offsets))
     }
 
     /// Counts the records at `offsets` that were not aborted.
-    pub fn valid(&self, offsets: &Range<i64>) -> i64 {
+    pub(super) fn valid(&self, offsets: &Range<i64>) -> i64 {
         self.records(offsets) - self.aborted(offsets)
     }
 }

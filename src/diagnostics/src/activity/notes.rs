@@ -28,7 +28,7 @@ pub(super) enum Kind {
 
 impl Kind {
     /// Whether the note stays true if some facts are missing.
-    pub fn is_certain(self) -> bool {
+    pub(super) fn is_certain(self) -> bool {
         matches!(self, Kind::ReadAborted | Kind::Seconds | Kind::Missing | Kind::Repeated)
     }
 }

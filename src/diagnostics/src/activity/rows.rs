@@ -98,12 +98,12 @@ pub(super) struct View<'a> {
 
 impl Topic {
     /// Returns the `count` readers that matter most, in their order.
-    pub fn main_readers(&self, count: usize) -> Vec<&Reader> {
+    pub(crate) fn main_readers(&self, count: usize) -> Vec<&Reader> {
         select(&self.readers, count, |it| self.first_note_on(it.group.as_ref().unwrap_or(&it.client)))
     }
 
     /// Returns the `count` groups that matter most, in their order.
-    pub fn main_groups(&self, count: usize) -> Vec<&Group> {
+    pub(crate) fn main_groups(&self, count: usize) -> Vec<&Group> {
         let latest = BTreeMap::from_iter(self.readers.iter().enumerate().map(|(at, it)| (it.group.as_ref(), at)));
         select(&self.groups, count, |it| {
             (self.first_note_on(&it.group), Reverse(latest.get(&Some(&it.group)).copied()))
@@ -116,7 +116,7 @@ impl Topic {
     }
 
     /// Limits the length of each list.
-    pub fn truncate(&mut self) {
+    pub(super) fn truncate(&mut self) {
         let counts = [self.writers.len(), self.readers.len(), self.groups.len()];
         self.more = counts.iter().map(|count| count.saturating_sub(ROWS_MAX)).sum();
         self.groups = self.main_groups(ROWS_MAX).into_iter().cloned().collect();
@@ -136,7 +136,7 @@ fn select<'a, T, R: Ord>(rows: &'a [T], count: usize, rank: impl Fn(&'a T) -> R)
 }
 
 impl<'a> View<'a> {
-    pub fn new(
+    pub(super) fn new(
         history: &'a History<'a>,
         mut consumers: Vec<Consumer<'a>>,
         since: i64,
@@ -155,7 +155,7 @@ impl<'a> View<'a> {
     }
 
     /// Returns the counts and rows of the topic.
-    pub fn rows(&self) -> Topic {
+    pub(super) fn rows(&self) -> Topic {
         let mut writes = BTreeMap::<_, Vec<_>>::new();
         for &entry in &self.history.writes {
             writes.entry(entry.fact.client.as_ref().map(|it| &*it.id)).or_default().push(entry);
@@ -178,7 +178,7 @@ impl<'a> View<'a> {
     }
 
     /// Counts the records that a consumer has fetched. One that it has fetched twice counts twice.
-    pub fn records_of(&self, consumer: &Consumer<'_>) -> i64 {
+    pub(crate) fn records_of(&self, consumer: &Consumer<'_>) -> i64 {
         let counts = consumer.reads.iter().map(|Entry { fact, .. }| {
             let log = self.history.log(fact.partition.index);
             if fact.is_read_committed { log.valid(&fact.offsets) } else { log.records(&fact.offsets) }

@@ -22,7 +22,7 @@ pub(super) struct Budget(AtomicUsize);
 
 impl Budget {
     /// Whether stale counters could soon push recent facts out of a snapshot.
-    pub fn is_crowded(&self) -> bool {
+    pub(super) fn is_crowded(&self) -> bool {
         self.0.load(Ordering::Relaxed) >= ENTRIES_MAX / 2
     }
 
@@ -105,7 +105,7 @@ impl Reading {
 }
 
 impl Tally {
-    pub fn new(number: u64, connection: u64, client: Option<Client>, mark: i64, budget: Arc<Budget>) -> Tally {
+    pub(super) fn new(number: u64, connection: u64, client: Option<Client>, mark: i64, budget: Arc<Budget>) -> Tally {
         Tally {
             number,
             connection,
@@ -123,13 +123,13 @@ impl Tally {
         }
     }
 
-    pub fn on_request(&mut self, role: Role, now_ms: i64) {
+    pub(super) fn on_request(&mut self, role: Role, now_ms: i64) {
         let (known, _) = self.seen.get_or_insert((role, now_ms));
         *known = role.max(*known);
     }
 
     /// Counts a batch. `open` is called for the first batch of a transactional producer in a partition.
-    pub fn on_append(
+    pub(super) fn on_append(
         &mut self,
         place: Place<'_>,
         append: &Append,
@@ -165,7 +165,7 @@ impl Tally {
     }
 
     /// Notes a fetch. It locks `facts` only if the consumer has moved to another offset.
-    pub fn on_fetch(&mut self, place: Place<'_>, delivery: &Delivery, now_ms: i64, facts: &Mutex<Facts>) {
+    pub(super) fn on_fetch(&mut self, place: Place<'_>, delivery: &Delivery, now_ms: i64, facts: &Mutex<Facts>) {
         // A fetch that still waits when its consumer closes is completed later, but nobody gets its records.
         if self.closed_ms.is_some() {
             return;
@@ -206,7 +206,7 @@ impl Tally {
         }
     }
 
-    pub fn on_share(&mut self, place: Place<'_>, group: &Arc<str>, counts: &ShareCounts, now_ms: i64) {
+    pub(super) fn on_share(&mut self, place: Place<'_>, group: &Arc<str>, counts: &ShareCounts, now_ms: i64) {
         self.on_request(Role::Other, now_ms);
         let key = (place.topic_id, place.index, Arc::clone(group));
         let Some(client) = &self.client else { return };
@@ -227,7 +227,7 @@ impl Tally {
     }
 
     /// Copies the counters to `facts`, where they replace any earlier copy.
-    pub fn save(&self, facts: &mut Facts) {
+    pub(crate) fn save(&self, facts: &mut Facts) {
         facts.overflowed_mark = facts.overflowed_mark.max(self.has_overflowed.then_some(self.mark));
         if let Some((client, (role, time_ms))) = self.client.clone().zip(self.seen) {
             let &Tally { mark, is_new, closed_ms, .. } = self;
@@ -247,14 +247,14 @@ impl Tally {
 
     /// Adds the partitions in which the consumer has only waited since the mark. Only snapshots get them, because a
     /// consumer that outlives many tests would otherwise fill the node's table.
-    pub fn save_idle(&self, snapshot: &mut Facts) {
+    pub(crate) fn save_idle(&self, snapshot: &mut Facts) {
         for it in self.reads.values().filter(|it| it.is_idle() && self.closed_ms.is_none()) {
             snapshot.reads.insert((self.number, it.serial), it.entry.clone());
         }
     }
 
     /// Counts from zero again. A consumer keeps its positions.
-    pub fn restart(&mut self, mark: i64) {
+    pub(super) fn restart(&mut self, mark: i64) {
         (self.mark, self.seen, self.is_new, self.has_overflowed) = (mark, None, false, false);
         self.budget.release(self.writes.len() + self.shares.len());
         self.writes.clear();
@@ -267,14 +267,14 @@ impl Tally {
     }
 
     /// Forgets the positions at which the consumer has only waited since the mark.
-    pub fn forget_idle(&mut self) {
+    pub(crate) fn forget_idle(&mut self) {
         let before = self.reads.len();
         self.reads.retain(|_, it| !it.is_idle());
         self.budget.release(before - self.reads.len());
     }
 
     /// Forgets the counters of deleted topics. `exists` gets the name and the id of a topic.
-    pub fn forget_deleted(&mut self, exists: impl Fn(&str, u128) -> bool) {
+    pub(super) fn forget_deleted(&mut self, exists: impl Fn(&str, u128) -> bool) {
         let count = |it: &Tally| it.writes.len() + it.reads.len() + it.shares.len();
         let before = count(self);
         self.writes.retain(|key, it| exists(&it.entry.fact.partition.topic, key.0));
@@ -283,7 +283,7 @@ impl Tally {
         self.budget.release(before - count(self));
     }
 
-    pub fn forget(&mut self) {
+    pub(super) fn forget(&mut self) {
         self.budget.release(std::mem::take(&mut self.reads).len());
         self.restart(self.mark);
     }

@@ -11,7 +11,7 @@ use std::net::{IpAddr, Ipv4Addr};
 /// sooner.
 const RETRYING_MS_MIN: i64 = 1_000;
 
-pub fn rejections(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
+pub(super) fn rejections(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
     let mut found = BTreeMap::<_, Case>::new();
     for (key @ (id, subject, _), it) in nodes.iter().flat_map(|node| node.rejections.iter()) {
         let count = found.get(key).map_or(0, |earlier| earlier.diagnosis.count) + it.count;
@@ -37,7 +37,7 @@ pub fn rejections(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
     found.into_values().collect()
 }
 
-pub fn unreachable_addresses(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
+pub(crate) fn unreachable_addresses(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
     if nodes.iter().any(|node| node.address_users.is_partial) {
         return Vec::new();
     }

@@ -13,7 +13,7 @@ const RESET_MS_MAX: i64 = 15_000;
 const SKEW_MS: i64 = 1_000;
 const DELIVERIES_MIN: u64 = 5;
 
-pub fn starts_at_end(nodes: &[Observations]) -> Vec<Case> {
+pub(crate) fn starts_at_end(nodes: &[Observations]) -> Vec<Case> {
     let mut found = BTreeMap::<_, Vec<_>>::new();
     for ((partition, client), start) in nodes.iter().flat_map(|node| node.starts_at_end.iter()) {
         let groups = groups_without_offset(nodes, partition, client, start);
@@ -66,7 +66,7 @@ fn groups_without_offset(
     before.into_iter().filter(|(_, ms)| *ms >= latest_ms - SKEW_MS).map(|(group, _)| group.clone()).collect()
 }
 
-pub fn stuck_at_offset(nodes: &[Observations]) -> Vec<Case> {
+pub(crate) fn stuck_at_offset(nodes: &[Observations]) -> Vec<Case> {
     let mut found = BTreeMap::new();
     let deliveries = nodes.iter().flat_map(|node| node.deliveries.iter());
     for ((partition, offset), it) in deliveries.filter(|(_, it)| it.count >= DELIVERIES_MIN) {
@@ -97,7 +97,7 @@ pub fn stuck_at_offset(nodes: &[Observations]) -> Vec<Case> {
     found.into_values().collect()
 }
 
-pub fn open_transactions(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
+pub(super) fn open_transactions(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
     let mut found = BTreeMap::<_, Case>::new();
     for (partition, it) in nodes.iter().flat_map(|node| node.blocked.iter()) {
         let positions = positions_of(nodes, partition, &it.client);

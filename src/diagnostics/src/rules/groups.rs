@@ -16,7 +16,7 @@ fn histories(nodes: &[Observations]) -> impl Iterator<Item = (&String, &History)
     nodes.iter().flat_map(|node| node.groups.histories.iter())
 }
 
-pub fn ghost_members(nodes: &[Observations]) -> impl Iterator<Item = Case> {
+pub(crate) fn ghost_members(nodes: &[Observations]) -> impl Iterator<Item = Case> {
     histories(nodes).filter_map(|(group, history)| {
         let ghost = history.ghost.as_ref()?;
         let rest = match ghost.remaining_ms {
@@ -55,7 +55,7 @@ pub fn ghost_members(nodes: &[Observations]) -> impl Iterator<Item = Case> {
     })
 }
 
-pub fn idle_members(nodes: &[Observations]) -> impl Iterator<Item = Case> {
+pub(crate) fn idle_members(nodes: &[Observations]) -> impl Iterator<Item = Case> {
     histories(nodes).filter_map(|(group, history)| {
         let idle = history.idle.as_ref()?;
         let diagnosis = Diagnosis {
@@ -78,7 +78,7 @@ pub fn idle_members(nodes: &[Observations]) -> impl Iterator<Item = Case> {
     })
 }
 
-pub fn rebalance_loops(nodes: &[Observations]) -> Vec<Case> {
+pub(crate) fn rebalance_loops(nodes: &[Observations]) -> Vec<Case> {
     let mut all = Vec::from_iter(nodes.iter().flat_map(|node| node.groups.dropouts.iter()));
     all.sort_by_key(|(_, it)| it.count);
     let worst = BTreeMap::from_iter(all.into_iter().map(|((group, _), it)| (group, it)));

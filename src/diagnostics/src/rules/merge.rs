@@ -41,7 +41,7 @@ impl ClientIds {
 
 /// One occurrence of a mistake, typically in one topic or group.
 #[derive(Debug)]
-pub struct Case {
+pub(super) struct Case {
     pub diagnosis: Diagnosis,
     /// `None` if it is hidden, so that not even the merging of cases depends on it.
     client_id: Option<String>,
@@ -50,16 +50,16 @@ pub struct Case {
 }
 
 impl Case {
-    pub fn new(client_id: Option<&str>, diagnosis: Diagnosis) -> Case {
+    pub(super) fn new(client_id: Option<&str>, diagnosis: Diagnosis) -> Case {
         Case { diagnosis, client_id: client_id.map(str::to_owned), cause: String::new() }
     }
 
     /// Creates the case of a consumer whose groups are in the subject.
-    pub fn of_member(client: &Client, diagnosis: Diagnosis) -> Case {
+    pub(crate) fn of_member(client: &Client, diagnosis: Diagnosis) -> Case {
         Case::new(Some(&client.id), diagnosis)
     }
 
-    pub fn with_cause(self, cause: impl Into<String>) -> Case {
+    pub(super) fn with_cause(self, cause: impl Into<String>) -> Case {
         Case { cause: cause.into(), ..self }
     }
 
@@ -71,7 +71,7 @@ impl Case {
     }
 }
 
-pub fn merge(mut cases: Vec<Case>) -> Vec<Diagnosis> {
+pub(super) fn merge(mut cases: Vec<Case>) -> Vec<Diagnosis> {
     cases.sort_by_key(|case| Reverse(case.diagnosis.time_ms));
     let mut clients = BTreeMap::<_, BTreeSet<String>>::new();
     for case in &cases {
@@ -87,7 +87,7 @@ pub fn merge(mut cases: Vec<Case>) -> Vec<Diagnosis> {
 }
 
 /// Returns a name without the counters and random numbers that libraries and tests add to make it unique.
-pub fn stem(name: &str) -> String {
+pub(super) fn stem(name: &str) -> String {
     let mut words = Vec::from_iter(name.split(|it: char| !it.is_alphanumeric()));
     let is_uuid =
         |words: &[&str]| words.iter().zip(UUID_LENGTHS).all(|(it, len)| it.len() == len && is_hexadecimal(it));

@@ -19,7 +19,7 @@ const CERTAIN_BITS: f64 = 16.0;
 /// The most connections with the same partitioners that are compared. Those with the most keys are taken.
 const COMPARED_MAX: usize = 4;
 
-pub fn mixed_partitioners(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
+pub(crate) fn mixed_partitioners(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
     let mut topics = BTreeMap::<_, BTreeMap<_, Vec<&Keys>>>::new();
     for ((topic_id, _), keys) in nodes.iter().flat_map(|node| node.keys.iter()) {
         if !keys.partitioners.is_empty() {
@@ -83,7 +83,7 @@ fn name_of(partitioner: &Partitioner) -> &'static str {
     }
 }
 
-pub fn unsafe_settings(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
+pub(crate) fn unsafe_settings(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
     let mut found = BTreeMap::<_, Case>::new();
     for ((topic, risk, client), time_ms) in nodes.iter().flat_map(|node| node.unsafe_producers.iter()) {
         let (how, advice) = match risk {
@@ -109,7 +109,7 @@ pub fn unsafe_settings(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
     found.into_values().collect()
 }
 
-pub fn short_lived(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
+pub(super) fn short_lived(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
     let all = nodes.iter().flat_map(|node| node.short_lived.iter()).filter(|(_, it)| it.count >= SHORT_LIVED_MIN);
     let cases = BTreeMap::from_iter(all).into_iter().map(|((topic, _), it)| {
         let diagnosis = Diagnosis {

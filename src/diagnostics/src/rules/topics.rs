@@ -36,7 +36,7 @@ impl Topic {
     }
 }
 
-pub fn mistyped(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
+pub(super) fn mistyped(nodes: &[Observations], ids: ClientIds) -> Vec<Case> {
     if nodes.iter().any(|node| node.topics.is_partial || node.logs.is_partial) {
         return Vec::new();
     }

@@ -34,12 +34,12 @@ pub(super) struct Claim<'a> {
 
 impl Claims {
     /// Keeps `path` and its ancestors from being renamed or removed.
-    pub fn shared(&self, path: &Path) -> Claim<'_> {
+    pub(super) fn shared(&self, path: &Path) -> Claim<'_> {
         self.acquire(Request { paths: vec![fold(path)], is_exclusive: false })
     }
 
     /// As [`Claims::shared`], and also excludes all other claims at or below `paths`.
-    pub fn exclusive(&self, paths: &[&Path]) -> Claim<'_> {
+    pub(crate) fn exclusive(&self, paths: &[&Path]) -> Claim<'_> {
         self.acquire(Request { paths: paths.iter().copied().map(fold).collect(), is_exclusive: true })
     }
 

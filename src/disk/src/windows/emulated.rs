@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 #[derive(Clone, Debug)]
-pub struct Emulated {
+pub(crate) struct Emulated {
     handles: Arc<Handles>,
     sync: SyncMode,
 }
@@ -32,12 +32,12 @@ impl Emulated {
     }
 
     /// Returns a view of the same open files that skips syncs.
-    pub fn ephemeral(&self) -> Emulated {
+    pub(crate) fn ephemeral(&self) -> Emulated {
         Emulated { handles: self.handles.clone(), sync: SyncMode::Ephemeral }
     }
 
     /// Closes the files at or below `dir` permanently.
-    pub fn close_within(&self, dir: &Path) {
+    pub(crate) fn close_within(&self, dir: &Path) {
         let _claim = self.handles.claims.exclusive(&[dir]);
         let open = self.handles.within(dir);
         open.iter().for_each(Affected::close);

@@ -40,7 +40,7 @@ pub(super) struct Affected {
 
 impl Affected {
     /// Closes the file, after the reads, writes and syncs that are in progress.
-    pub fn close(&self) {
+    pub(super) fn close(&self) {
         *self.slot.file.write() = None;
     }
 }
@@ -52,17 +52,17 @@ impl fmt::Debug for Handles {
 }
 
 impl Handles {
-    pub fn new(volume: Arc<dyn Volume>) -> Handles {
+    pub(super) fn new(volume: Arc<dyn Volume>) -> Handles {
         Handles { volume, claims: Claims::default(), tombstones: Tombstones::default(), table: Mutex::default() }
     }
 
     /// Repeats `attempt` briefly while another program holds the file, or the error is one of `also`.
-    pub fn retry<T>(&self, also: &[ErrorKind], attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    pub(super) fn retry<T>(&self, also: &[ErrorKind], attempt: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         let is_transient = |error: &io::Error| is_busy(error) || also.contains(&error.kind());
         ottla_os::file::retry_while(is_transient, |duration| self.volume.pause(duration), attempt)
     }
 
-    pub fn open(self: &Arc<Self>, path: &Path, mode: OpenMode, sync: SyncMode) -> io::Result<Arc<dyn File>> {
+    pub(super) fn open(self: &Arc<Self>, path: &Path, mode: OpenMode, sync: SyncMode) -> io::Result<Arc<dyn File>> {
         let _claim = self.claims.shared(path);
         // Access to the name of a deleted file is denied until other programs have closed that file.
         let creates = matches!(mode, OpenMode::Create | OpenMode::CreateNew);
@@ -75,7 +75,7 @@ impl Handles {
     }
 
     /// Returns the handles at or below `root`, with paths that spell `root` as the caller does.
-    pub fn within(&self, root: &Path) -> Vec<Affected> {
+    pub(super) fn within(&self, root: &Path) -> Vec<Affected> {
         let copy = |(id, path, slot): (u64, &Path, &Arc<Slot>)| Affected { id, path: path.into(), slot: slot.clone() };
         let mut found: Vec<Affected> = self.table.lock().within(root).map(copy).collect();
         // Each directory on NTFS can be case-sensitive or not, so only the volume knows whether two spellings match.
@@ -88,7 +88,7 @@ impl Handles {
     }
 
     /// Records that `from` is now `to`, and reopens the closed ones among `handles`.
-    pub fn relocate(&self, handles: &[Affected], from: &Path, to: &Path) {
+    pub(crate) fn relocate(&self, handles: &[Affected], from: &Path, to: &Path) {
         for handle in handles {
             // After a failure, the next use of the handle tries again and reports the error.
             let _ = self.reopen(&handle.slot, &rebase(&handle.path, from, to));
@@ -99,7 +99,7 @@ impl Handles {
     }
 
     /// Stops tracking handles whose path no longer leads to their file. They are never reopened.
-    pub fn forget(&self, handles: &[Affected]) {
+    pub(super) fn forget(&self, handles: &[Affected]) {
         handles.iter().for_each(|handle| drop(self.table.lock().remove(handle.id)));
     }
 

@@ -30,33 +30,33 @@ impl<T> Default for PathTable<T> {
 }
 
 impl<T> PathTable<T> {
-    pub fn insert(&mut self, path: &Path, value: T) -> u64 {
+    pub(super) fn insert(&mut self, path: &Path, value: T) -> u64 {
         self.next_id += 1;
         self.put(self.next_id, path.to_owned(), value);
         self.next_id
     }
 
-    pub fn put(&mut self, id: u64, path: PathBuf, value: T) {
+    pub(super) fn put(&mut self, id: u64, path: PathBuf, value: T) {
         self.values.insert((fold(&path), id), value);
         self.paths.insert(id, path);
     }
 
-    pub fn remove(&mut self, id: u64) -> Option<T> {
+    pub(super) fn remove(&mut self, id: u64) -> Option<T> {
         self.values.remove(&(fold(&self.paths.remove(&id)?), id))
     }
 
-    pub fn relocate(&mut self, id: u64, path: PathBuf) {
+    pub(crate) fn relocate(&mut self, id: u64, path: PathBuf) {
         if let Some(value) = self.remove(id) {
             self.put(id, path, value);
         }
     }
 
-    pub fn path(&self, id: u64) -> Option<&PathBuf> {
+    pub(super) fn path(&self, id: u64) -> Option<&PathBuf> {
         self.paths.get(&id)
     }
 
     /// Returns the entries at or below `root`, ignoring case.
-    pub fn within(&self, root: &Path) -> impl Iterator<Item = (u64, &Path, &T)> {
+    pub(super) fn within(&self, root: &Path) -> impl Iterator<Item = (u64, &Path, &T)> {
         let root = fold(root);
         let entries = self.values.range((root.clone(), 0)..).take_while(move |((key, _), _)| key.starts_with(&root));
         entries.map(|((_, id), value)| (*id, &*self.paths[id], value))

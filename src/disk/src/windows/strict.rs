@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 #[derive(Debug)]
-pub struct Strict {
+pub(crate) struct Strict {
     volume: Arc<dyn Volume>,
     open: Arc<Mutex<PathTable<Name>>>,
     /// The files that a scanner holds, each with the remaining time. Only pauses count as time.
@@ -41,7 +41,7 @@ impl Strict {
     }
 
     #[cfg(test)]
-    pub fn scan(&self, path: &Path, duration: Duration) {
+    pub(crate) fn scan(&self, path: &Path, duration: Duration) {
         self.scans.lock().push((path.to_owned(), duration));
     }
 

@@ -27,13 +27,13 @@ fn number_of(path: &Path) -> Option<u64> {
     path.file_name()?.to_str()?.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.parse().ok()
 }
 
-pub fn is_tombstone(path: impl AsRef<Path>) -> bool {
+pub(crate) fn is_tombstone(path: impl AsRef<Path>) -> bool {
     number_of(path.as_ref()).is_some()
 }
 
 impl Tombstones {
     /// Reserves an unused name in the directory that contains `sibling`.
-    pub fn reserve(&self, volume: &dyn Volume, sibling: &Path) -> PathBuf {
+    pub(super) fn reserve(&self, volume: &dyn Volume, sibling: &Path) -> PathBuf {
         loop {
             let mut state = self.0.lock();
             let number = state.last_number.wrapping_add(1);
@@ -49,7 +49,7 @@ impl Tombstones {
     }
 
     /// Removes a tombstone without waiting. After a failure, [`Tombstones::sweep`] tries again.
-    pub fn discard(&self, volume: &dyn Volume, path: &Path) {
+    pub(super) fn discard(&self, volume: &dyn Volume, path: &Path) {
         let Some(number) = number_of(path) else { return };
         let remains = volume.discard(path).is_err_and(|error| error.kind() != ErrorKind::NotFound);
         let mut state = self.0.lock();
@@ -58,7 +58,7 @@ impl Tombstones {
     }
 
     /// Schedules a listed tombstone for removal, unless it is in use.
-    pub fn note(&self, path: PathBuf) {
+    pub(super) fn note(&self, path: PathBuf) {
         let mut state = self.0.lock();
         if let Some(number) = number_of(&path).filter(|number| !state.in_use.contains(number)) {
             // If the number were used again, the sweep could remove a file that is open.
@@ -68,7 +68,7 @@ impl Tombstones {
     }
 
     /// Removes the known leftovers below `dir`.
-    pub fn sweep(&self, volume: &dyn Volume, dir: &Path) {
+    pub(super) fn sweep(&self, volume: &dyn Volume, dir: &Path) {
         let due = Vec::from_iter(self.0.lock().leftovers.iter().filter(|path| path.starts_with(dir)).cloned());
         for path in due {
             self.0.lock().leftovers.remove(&path);

@@ -48,7 +48,7 @@ const PROPERTIES: [&str; 9] = [
     "Assigned",
 ];
 
-pub struct Translation {
+pub(super) struct Translation {
     pub expression: String,
     /// The name and number of each named group. `expression` itself has only numbered groups.
     pub names: Vec<(String, usize)>,
@@ -64,13 +64,13 @@ pub struct Translation {
     pub choices: usize,
 }
 
-pub fn translate(pattern: &str) -> Result<Translation> {
+pub(super) fn translate(pattern: &str) -> Result<Translation> {
     read(Reader { letters: unquoted(pattern), ..Reader::default() }).map(|(translation, _)| translation)
 }
 
 /// Translates a pattern whose groups nobody reads. They capture only for back references, because an automaton needs
 /// memory for each group in each of its states.
-pub fn translate_for_search(pattern: &str) -> Result<Translation> {
+pub(crate) fn translate_for_search(pattern: &str) -> Result<Translation> {
     match read(Reader { letters: unquoted(pattern), omits_captures: true, ..Reader::default() })? {
         (_, true) => translate(pattern),
         (translation, false) => Ok(translation),

@@ -25,7 +25,7 @@ pub(super) struct OffsetResetter<'a> {
 
 impl OffsetResetter<'_> {
     /// Resets the offsets. Returns how many of the topics on the command line are not in `existing`.
-    pub async fn run(&self, existing: &[String]) -> Outcome<usize> {
+    pub(super) async fn run(&self, existing: &[String]) -> Outcome<usize> {
         let OffsetResetter { client, options, group, .. } = *self;
         let (mut inputs, mut intermediates) = (named(options, "input-topics"), named(options, "intermediate-topics"));
         if options.has("intermediate-topics") {

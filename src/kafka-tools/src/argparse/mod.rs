@@ -63,7 +63,7 @@ impl Given {
 }
 
 /// Parses a command line, and prints the help or the usage error if there is one.
-pub fn parse_or_fail(program: &'static Command, words: &[String]) -> Outcome<Given> {
+pub(crate) fn parse_or_fail(program: &'static Command, words: &[String]) -> Outcome<Given> {
     parse(program, words).map_err(|stop| stop.report())
 }
 

@@ -12,7 +12,7 @@ pub(super) struct Changes {
 }
 
 impl Changes {
-    pub fn check_options(options: &Options) -> Outcome {
+    pub(crate) fn check_options(options: &Options) -> Outcome {
         match options.count(&["add-config", "add-config-file"]) {
             2 => reject("Only one of --add-config or --add-config-file must be specified"),
             0 if !options.has("delete-config") => reject(
@@ -22,7 +22,7 @@ impl Changes {
         }
     }
 
-    pub fn of(options: &Options) -> Outcome<Self> {
+    pub(super) fn of(options: &Options) -> Outcome<Self> {
         let mut added = properties::load_if(options.value("add-config-file")?)?;
         let pairs = options.value("add-config")?.map(|list| split_outside_brackets(list.trim_end_matches(','), ','));
         for pair in pairs.unwrap_or_default() {
@@ -45,7 +45,7 @@ impl Changes {
     }
 
     /// Returns the names of the deleted settings, followed by those of the added ones.
-    pub fn keys(&self) -> impl Iterator<Item = &str> {
+    pub(super) fn keys(&self) -> impl Iterator<Item = &str> {
         self.deleted.iter().chain(self.added.iter().map(|(key, _)| key)).map(String::as_str)
     }
 }

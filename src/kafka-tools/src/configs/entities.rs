@@ -32,7 +32,7 @@ pub(super) struct Entities<'a> {
 }
 
 impl<'a> Entities<'a> {
-    pub async fn of(options: &'a Options) -> Outcome<Self> {
+    pub(super) async fn of(options: &'a Options) -> Outcome<Self> {
         let named = options.given.iter().filter(|(option, _)| matches!(*option, "entity-name" | "entity-default"));
         let names = named.map(|(_, name)| name.as_deref().unwrap_or_default()).collect();
         let mut entities = Self { types: options.values("entity-type"), names };
@@ -49,7 +49,7 @@ impl<'a> Entities<'a> {
     }
 
     /// Returns the config resource type, or `None` for quota entities.
-    pub fn kind(&self) -> Option<Kind> {
+    pub(super) fn kind(&self) -> Option<Kind> {
         match self.types[0] {
             "topics" => Some(Kind::Topic),
             "brokers" => Some(Kind::Broker),
@@ -60,7 +60,7 @@ impl<'a> Entities<'a> {
         }
     }
 
-    pub fn singular(&self) -> &str {
+    pub(super) fn singular(&self) -> &str {
         self.types[0].trim_end_matches('s')
     }
 

@@ -22,7 +22,7 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    pub fn new(args: &[String]) -> Outcome<Settings> {
+    pub(super) fn new(args: &[String]) -> Outcome<Settings> {
         let options = Options::parse_or_usage(&generated::CONSOLE_CONSUMER, args)?;
         options.help_or_version()?;
         options.require_one_of(&["topic", "include"])?;

@@ -19,7 +19,7 @@ pub(super) struct Deserializer(Option<ToText>);
 impl Deserializer {
     /// Returns the deserializer for `part`, which is `key`, `value` or `headers`. If it is unsupported, this logs an
     /// error and falls back to printing raw bytes.
-    pub fn new(properties: &Properties, part: &str) -> Deserializer {
+    pub(super) fn new(properties: &Properties, part: &str) -> Deserializer {
         let found = Deserializer::find(properties, part).unwrap_or_else(|why| {
             let class = &properties[&format!("{part}.deserializer")];
             let message = format!("Unable to instantiate a deserializer from {class}");
@@ -30,7 +30,7 @@ impl Deserializer {
     }
 
     /// Returns the deserializer that is configured for `part`, if there is one.
-    pub fn find(properties: &Properties, part: &str) -> Result<Option<Deserializer>, Exception> {
+    pub(super) fn find(properties: &Properties, part: &str) -> Result<Option<Deserializer>, Exception> {
         let key = format!("{part}.deserializer");
         let Some(class) = properties.get(&key) else { return Ok(None) };
         let mut encodings = properties
@@ -43,7 +43,7 @@ impl Deserializer {
         found.map(Some)
     }
 
-    pub fn write(self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), Exception> {
+    pub(super) fn write(self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), Exception> {
         match self.0 {
             Some(to_text) => out.extend(to_text(bytes)?.as_bytes()),
             None => out.extend(bytes),

@@ -18,7 +18,7 @@ pub(super) enum Formatter {
 }
 
 impl Formatter {
-    pub fn new(class: &str, properties: &Properties) -> Result<Formatter, Exception> {
+    pub(super) fn new(class: &str, properties: &Properties) -> Result<Formatter, Exception> {
         if let Some(schema_type) = SchemaType::of_class(class, "Formatter") {
             return Ok(Formatter::Schema(Box::new(SchemaFormatter::new(schema_type, properties)?)));
         }
@@ -36,15 +36,15 @@ impl Formatter {
     }
 
     /// Returns a schema that must be [fetched](Formatter::fetch) before this record can be written.
-    pub fn missing_schema(&self, record: &ConsumerRecord<'_>) -> Option<SchemaKey> {
+    pub(crate) fn missing_schema(&self, record: &ConsumerRecord<'_>) -> Option<SchemaKey> {
         if let Formatter::Schema(formatter) = self { formatter.missing_schema(record) } else { None }
     }
 
-    pub async fn fetch(&self, wanted: SchemaKey) -> Result<(), Exception> {
+    pub(super) async fn fetch(&self, wanted: SchemaKey) -> Result<(), Exception> {
         if let Formatter::Schema(formatter) = self { formatter.fetch(wanted).await } else { Ok(()) }
     }
 
-    pub fn write(&self, record: &ConsumerRecord<'_>, out: &mut Vec<u8>) -> Result<(), Exception> {
+    pub(super) fn write(&self, record: &ConsumerRecord<'_>, out: &mut Vec<u8>) -> Result<(), Exception> {
         match self {
             Formatter::Columns(columns) => columns.write(record, out),
             Formatter::Internal(internal) => internal.write(record, out),

@@ -19,7 +19,7 @@ pub(super) struct Internal {
 
 impl Internal {
     /// Returns the formatter for a Java class. `class` is relative to the package `org.apache.kafka.tools.consumer`.
-    pub fn of_class(class: &str) -> Option<Internal> {
+    pub(crate) fn of_class(class: &str) -> Option<Internal> {
         let (schemas, types) = match class {
             "OffsetsMessageFormatter" => (GROUP, 0..=1),
             "GroupMetadataMessageFormatter" => (GROUP, 2..=2),
@@ -31,7 +31,7 @@ impl Internal {
         Some(Internal { schemas, types })
     }
 
-    pub fn write(&self, record: &ConsumerRecord<'_>, out: &mut Vec<u8>) -> Result<(), Exception> {
+    pub(super) fn write(&self, record: &ConsumerRecord<'_>, out: &mut Vec<u8>) -> Result<(), Exception> {
         let unreadable =
             |why| Exception::runtime(format!("Could not read record at offset {} due to: {why}", record.offset));
         out.extend(self.json(&record.fields).map_err(unreadable)?.unwrap_or_default().as_bytes());

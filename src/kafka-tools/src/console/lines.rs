@@ -20,7 +20,7 @@ pub(super) struct Lines {
 }
 
 impl Lines {
-    pub async fn next(&mut self) -> io::Result<Option<&[u8]>> {
+    pub(super) async fn next(&mut self) -> io::Result<Option<&[u8]>> {
         loop {
             let line = self.split_line();
             if line.is_some() || self.is_at_end {

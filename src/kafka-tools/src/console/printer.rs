@@ -57,7 +57,7 @@ pub(super) struct Printer<'a> {
 }
 
 impl<'a> Printer<'a> {
-    pub fn new(formatter: &'a Formatter, logger: &'a str, on_error: Option<&'a str>) -> Printer<'a> {
+    pub(super) fn new(formatter: &'a Formatter, logger: &'a str, on_error: Option<&'a str>) -> Printer<'a> {
         Printer {
             formatter,
             logger,
@@ -74,7 +74,7 @@ impl<'a> Printer<'a> {
         }
     }
 
-    pub async fn run(
+    pub(super) async fn run(
         mut self,
         mut records: impl Records,
         options: &Options,

@@ -27,7 +27,7 @@ pub(super) struct Fields<'a> {
 }
 
 impl<'a> Reader<'a> {
-    pub fn new(properties: &'a Properties) -> Result<Reader<'a>, Exception> {
+    pub(super) fn new(properties: &'a Properties) -> Result<Reader<'a>, Exception> {
         let get = |key: &str| properties.get(key).map(String::as_str);
         let [key, between, end, inside] = [
             ("key.separator", "\t"),
@@ -54,7 +54,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    pub fn read<'l>(&mut self, line: &'l str) -> Result<Fields<'l>, Exception> {
+    pub(super) fn read<'l>(&mut self, line: &'l str) -> Result<Fields<'l>, Exception> {
         self.line_number += 1;
         let split_field = |rest: &'l str, mark: Option<&str>, name: &str| match mark.map(|mark| rest.split_once(mark)) {
             Some(Some((field, rest))) => Ok((self.unless_null(field), rest)),
@@ -90,7 +90,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    pub fn unless_null<'l>(&self, field: &'l str) -> Option<&'l str> {
+    pub(crate) fn unless_null<'l>(&self, field: &'l str) -> Option<&'l str> {
         (Some(field) != self.null_marker).then_some(field)
     }
 }

@@ -45,7 +45,7 @@ enum MetadataError {
 }
 
 #[derive(Debug)]
-pub enum Decoder {
+pub(crate) enum Decoder {
     Plain { key: Plain, value: Plain },
     Coordinator(Records),
     Metadata,
@@ -53,7 +53,7 @@ pub enum Decoder {
 
 impl Decoder {
     /// Returns the decoder that the options select, or `None` if keys and values are not printed.
-    pub fn of(options: &Options) -> Outcome<Option<Decoder>> {
+    pub(crate) fn of(options: &Options) -> Outcome<Option<Decoder>> {
         if options.has("remote-log-metadata-decoder") {
             return Err(Failure::said(
                 "--remote-log-metadata-decoder is not supported: Apache Kafka's kafka-dump-log.sh reads these files.",
@@ -73,7 +73,7 @@ impl Decoder {
         Ok((options.count(&["print-data-log", "key-decoder-class", "value-decoder-class"]) > 0).then_some(decoder))
     }
 
-    pub fn decode(&self, offset: i64, record: &RecordView<'_>) -> Result<Texts, Exception> {
+    pub(crate) fn decode(&self, offset: i64, record: &RecordView<'_>) -> Result<Texts, Exception> {
         let failed = |why: String| {
             Exception::runtime(format!(
                 "Failed to decode message at offset {offset} using the specified decoder ({why})"
@@ -155,7 +155,7 @@ fn metadata(value: &[u8]) -> Result<String, MetadataError> {
 }
 
 /// Formats the details that end a control record's line.
-pub fn control(record: &RecordView<'_>) -> Result<String, WireError> {
+pub(super) fn control(record: &RecordView<'_>) -> Result<String, WireError> {
     let kind = ControlRecordType::parse_key(record.key.unwrap_or_default());
     let mut value = Reader::new(record.value.unwrap_or_default());
     let (label, schema) = match kind.map_err(|error| WireError::Invalid(error.to_string()))? {

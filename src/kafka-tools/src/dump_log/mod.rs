@@ -8,6 +8,7 @@
 //! are not supported, and are rejected.
 
 mod decoders;
+#[allow(unreachable_pub, reason = "generated")]
 pub(crate) mod generated;
 mod indexes;
 mod log;

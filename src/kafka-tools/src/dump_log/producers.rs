@@ -11,7 +11,7 @@ use ottla_record::batch::decrement_sequence;
 const SNAPSHOT_HEAD_BYTES: usize = 6;
 
 /// Prints a producer snapshot. Corruption is reported, but does not make the tool fail.
-pub fn dump_snapshot(path: &str) -> Outcome {
+pub(crate) fn dump_snapshot(path: &str) -> Outcome {
     let bytes = properties::read(path)?;
     let computed = crc32c::crc32c(bytes.get(SNAPSHOT_HEAD_BYTES..).unwrap_or_default());
     match snapshot(&mut Reader::new(&bytes)) {
@@ -48,7 +48,7 @@ fn producer(reader: &mut Reader<'_>) -> Result<String, WireError> {
     ))
 }
 
-pub fn dump_aborted(path: &str) -> Outcome {
+pub(crate) fn dump_aborted(path: &str) -> Outcome {
     let bytes = properties::read(path)?;
     let mut reader = Reader::new(&bytes);
     while let (Ok(version), [Ok(id), Ok(first), Ok(last), Ok(stable)]) =

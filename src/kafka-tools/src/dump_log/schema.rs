@@ -23,14 +23,14 @@ const TRANSACTION_STATES: [&str; 8] = [
 ];
 
 #[derive(Debug)]
-pub struct Schema {
+pub(crate) struct Schema {
     pub latest: i16,
     flexible_from: Option<i16>,
     fields: &'static [Field],
 }
 
 #[derive(Debug)]
-pub struct Field {
+pub(crate) struct Field {
     name: &'static str,
     since: i16,
     until: i16,
@@ -40,7 +40,7 @@ pub struct Field {
 }
 
 #[derive(Debug)]
-pub enum Kind {
+pub(crate) enum Kind {
     Bool,
     Int8,
     Int16,
@@ -62,31 +62,31 @@ pub enum Kind {
 }
 
 impl Field {
-    pub const fn new(name: &'static str, since: i16, until: i16, kind: Kind) -> Field {
+    pub(crate) const fn new(name: &'static str, since: i16, until: i16, kind: Kind) -> Field {
         Field { name, since, until, kind, is_array: false, tag: None }
     }
 
-    pub const fn array(self) -> Field {
+    pub(crate) const fn array(self) -> Field {
         Field { is_array: true, ..self }
     }
 
-    pub const fn tagged(self, tag: u8) -> Field {
+    pub(crate) const fn tagged(self, tag: u8) -> Field {
         Field { tag: Some(tag), ..self }
     }
 }
 
 impl Schema {
-    pub const fn new(latest: i16, flexible_from: Option<i16>, fields: &'static [Field]) -> Schema {
+    pub(crate) const fn new(latest: i16, flexible_from: Option<i16>, fields: &'static [Field]) -> Schema {
         Schema { latest, flexible_from, fields }
     }
 
     /// Decodes a record to JSON. An unknown version is read as the nearest known one.
-    pub fn json(&self, reader: &mut Reader<'_>, version: i16) -> Result<String, WireError> {
+    pub(crate) fn json(&self, reader: &mut Reader<'_>, version: i16) -> Result<String, WireError> {
         self.walk(version).object(reader, self.fields)
     }
 
     /// Like [`Self::json`], but also decodes consumer subscriptions and assignments.
-    pub fn explained_json(&self, reader: &mut Reader<'_>, version: i16) -> Result<String, WireError> {
+    pub(crate) fn explained_json(&self, reader: &mut Reader<'_>, version: i16) -> Result<String, WireError> {
         Walk { decodes_consumer_protocol: true, ..self.walk(version) }.object(reader, self.fields)
     }
 

@@ -12,27 +12,27 @@ use std::fs::File;
 const LENGTH_MIN: i32 = 14;
 
 #[derive(Debug)]
-pub struct Segment {
+pub(crate) struct Segment {
     path: String,
     file: File,
     pub size: u64,
 }
 
 #[derive(Debug)]
-pub struct Batch {
+pub(crate) struct Batch {
     pub header: BatchHeader,
     pub bytes: Vec<u8>,
 }
 
 impl Segment {
-    pub fn open(path: &str) -> Result<Segment, Exception> {
+    pub(crate) fn open(path: &str) -> Result<Segment, Exception> {
         let opened = File::open(path).and_then(|file| Ok((file.metadata()?.len(), file)));
         let (size, file) = opened.map_err(|error| Exception::of_file(path, &error))?;
         Ok(Segment { path: path.to_owned(), file, size })
     }
 
     /// Reads the batch at `position`. Returns `None` if the batch extends past `end` or the end of the file.
-    pub fn batch_at(&self, position: u64, end: u64) -> Outcome<Option<Batch>> {
+    pub(crate) fn batch_at(&self, position: u64, end: u64) -> Outcome<Option<Batch>> {
         let left = end.min(self.size).saturating_sub(position);
         if left <= HEADER_SIZE_UP_TO_MAGIC as u64 {
             return Ok(None);
@@ -64,7 +64,7 @@ impl Segment {
 
 impl Batch {
     /// Calls `each` with every record and the header that its offset and timestamp are relative to.
-    pub fn for_each(&self, each: &mut dyn FnMut(&BatchHeader, RecordView<'_>) -> Outcome) -> Outcome {
+    pub(crate) fn for_each(&self, each: &mut dyn FnMut(&BatchHeader, RecordView<'_>) -> Outcome) -> Outcome {
         for_each_record(&self.bytes, MAX_DECOMPRESSED_BYTES, each)
     }
 }
@@ -75,11 +75,11 @@ impl From<BatchError> for Failure {
     }
 }
 
-pub fn invalid_record(why: &dyn std::fmt::Display) -> Exception {
+pub(crate) fn invalid_record(why: &dyn std::fmt::Display) -> Exception {
     Exception::kafka("InvalidRecordException", why.to_string())
 }
 
 /// Formats a value like Java's `OptionalLong.toString`.
-pub fn optional_long(value: Option<i64>) -> String {
+pub(crate) fn optional_long(value: Option<i64>) -> String {
     value.map_or("OptionalLong.empty".to_owned(), |value| format!("OptionalLong[{value}]"))
 }

@@ -20,7 +20,7 @@ pub(crate) struct Deletion {
 impl Deletion {
     /// Returns the `groups` that are `listed` as empty, and records the others as failed. The check is needed because
     /// DeleteGroups deletes groups of any type. `kind` must be capitalised.
-    pub fn admit(
+    pub(crate) fn admit(
         &mut self,
         groups: Vec<String>,
         listed: &[GroupListing],
@@ -46,7 +46,7 @@ impl Deletion {
         admitted
     }
 
-    pub async fn delete(&mut self, client: &Client, groups: Vec<String>) {
+    pub(crate) async fn delete(&mut self, client: &Client, groups: Vec<String>) {
         for group in groups {
             match client.delete_group(&group).await {
                 Ok(()) => self.deleted.push(group),
@@ -57,13 +57,13 @@ impl Deletion {
     }
 
     /// Formats the deleted groups as `'a', 'b'`.
-    pub fn quoted(&self) -> String {
+    pub(crate) fn quoted(&self) -> String {
         jdk::join(self.deleted.iter().map(|group| format!("'{group}'")), ", ")
     }
 
     /// Prints the result. `deleted` lists the groups in the calling tool's format, and `end` follows it if others
     /// failed.
-    pub fn print(&self, kind: &str, deleted: &str, end: &str) {
+    pub(crate) fn print(&self, kind: &str, deleted: &str, end: &str) {
         if self.failures.is_empty() {
             return outln!("Deletion of requested {kind} groups ({deleted}) was successful.");
         }

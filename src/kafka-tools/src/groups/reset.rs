@@ -50,7 +50,7 @@ pub(crate) struct Reset<'a> {
 }
 
 impl Reset<'_> {
-    pub fn report_active_group(&self, state: &str) {
+    pub(crate) fn report_active_group(&self, state: &str) {
         print_error(format_args!(
             "Assignments can only be reset if the group '{}' is inactive, but the current state is {state}.",
             self.group
@@ -58,13 +58,13 @@ impl Reset<'_> {
     }
 
     /// Returns the partitions that the values of `option` select.
-    pub async fn named(&self, option: &str) -> Outcome<Vec<TopicPartition>> {
+    pub(crate) async fn named(&self, option: &str) -> Outcome<Vec<TopicPartition>> {
         let (mut partitions, topics) = named(self.options, option)?;
         partitions.extend(of_topics(self.client, &topics).await?);
         Ok(partitions)
     }
 
-    pub async fn check_leaders(&self, partitions: &[TopicPartition]) -> Outcome {
+    pub(crate) async fn check_leaders(&self, partitions: &[TopicPartition]) -> Outcome {
         let leaders = leaders(self.client, partitions).await?;
         for (leader, code, fault) in [
             (None, codes::UNKNOWN_TOPIC_OR_PARTITION, "do not exist"),
@@ -80,7 +80,7 @@ impl Reset<'_> {
 
     /// Computes the new offsets for the scenario on the command line. `current` is awaited only if that scenario needs
     /// the group's offsets.
-    pub async fn plan(
+    pub(crate) async fn plan(
         &self,
         scenarios: &[&str],
         partitions: &[TopicPartition],
@@ -144,13 +144,13 @@ impl Reset<'_> {
     }
 
     /// Fetches the committed offsets of a consumer group or a streams group.
-    pub async fn committed(&self) -> Outcome<Offsets> {
+    pub(crate) async fn committed(&self) -> Outcome<Offsets> {
         let committed = self.client.committed_offsets(self.group, None).await.map_err(rethrown)?;
         Ok(committed.into_iter().map(|(partition, committed)| (partition, committed.offset)).collect())
     }
 
     /// Commits the offsets of a consumer group or a streams group.
-    pub async fn commit(&self, plan: &Offsets) -> Outcome {
+    pub(crate) async fn commit(&self, plan: &Offsets) -> Outcome {
         let committed = |offset| Committed { offset, leader_epoch: -1, metadata: String::new() };
         let offsets = plan.iter().map(|(partition, offset)| (partition.clone(), committed(*offset))).collect();
         let failures = self.client.commit_offsets(self.group, &Member::default(), &offsets).await?;

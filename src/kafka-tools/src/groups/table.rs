@@ -15,7 +15,7 @@ pub(crate) enum Width {
 }
 
 impl Width {
-    pub fn only_if(self, shown: bool) -> Width {
+    pub(crate) fn only_if(self, shown: bool) -> Width {
         if shown { self } else { Width::Hidden }
     }
 }

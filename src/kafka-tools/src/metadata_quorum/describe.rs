@@ -11,7 +11,7 @@ use ottla_client::admin::quorum::{Quorum, QuorumState, ReplicaState};
 
 const NEVER: i64 = -1;
 
-pub async fn run(client: &Client, given: &Given) -> Outcome {
+pub(super) async fn run(client: &Client, given: &Given) -> Outcome {
     let rejection = match (given.has("--status"), given.has("--replication")) {
         (true, true) => "Only one of --status or --replication should be specified with describe sub-command",
         (false, false) => "One of --status or --replication must be specified with describe sub-command",

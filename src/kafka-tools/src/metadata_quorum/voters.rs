@@ -11,7 +11,7 @@ use ottla_client::{Client, Error};
 use ottla_config::listeners::{Ports, ProtocolMap, parse_listeners};
 use ottla_config::{Endpoint, SecurityProtocol};
 
-pub async fn add(client: &Client, given: &Given, config: &Properties) -> Outcome {
+pub(super) async fn add(client: &Client, given: &Given, config: &Properties) -> Outcome {
     let (id, directory_id, endpoints) = (controller_id(config)?, directory_id(config)?, endpoints(config)?);
     let is_dry = given.has("--dry-run");
     if !is_dry {
@@ -72,7 +72,7 @@ fn listeners(config: &Properties, key: &str) -> Result<Vec<Endpoint>, Exception>
     parse_listeners(&uris, &protocols, Ports::Any).map_err(|error| Exception::kafka("KafkaException", error.0))
 }
 
-pub async fn remove(client: &Client, given: &Given) -> Outcome {
+pub(super) async fn remove(client: &Client, given: &Given) -> Outcome {
     let id: i32 = given.number("--controller-id").unwrap_or_default();
     if id < 0 {
         return Err(Failure::said(format!("Invalid negative --controller-id: {id}")));

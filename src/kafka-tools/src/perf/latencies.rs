@@ -19,11 +19,11 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    pub fn new() -> Tally {
+    pub(super) fn new() -> Tally {
         Tally { start: Instant::now(), count: 0, bytes: 0, latency_sum: Duration::ZERO, latencies: BTreeMap::new() }
     }
 
-    pub fn add(&mut self, receipts: &[Receipt], now: Instant) {
+    pub(super) fn add(&mut self, receipts: &[Receipt], now: Instant) {
         for receipt in receipts {
             let latency = now.duration_since(receipt.sent);
             self.count += 1;
@@ -33,14 +33,14 @@ impl Tally {
         }
     }
 
-    pub fn print_window(&self) {
+    pub(crate) fn print_window(&self) {
         let (count, [records, megabytes, average, max]) = (self.count, self.figures());
         outln!(
             "{count} records sent, {records:.1} records/sec ({megabytes:.2} MB/sec), {average:.1} ms avg latency, {max:.1} ms max latency."
         );
     }
 
-    pub fn print_total(&self, what: &str) {
+    pub(crate) fn print_total(&self, what: &str) {
         let (count, [records, megabytes, average, max]) = (self.count, self.figures());
         let [p50, p95, p99, p999] = [0.5, 0.95, 0.99, 0.999].map(|share| self.percentile(share));
         outln!(

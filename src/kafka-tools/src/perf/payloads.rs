@@ -27,7 +27,7 @@ enum Values {
 
 impl Payloads {
     /// Creates the generator that the options select. Precondition: sizes and ranges are above zero.
-    pub fn new(given: &Given) -> Result<Payloads, Exception> {
+    pub(super) fn new(given: &Given) -> Result<Payloads, Exception> {
         let values = match (given.value("--payload-file"), given.number("--record-size")) {
             (Some(path), _) => Values::OneOf(read(path, given.value("--payload-delimiter").unwrap_or("\n"))?),
             (None, Some(size)) => Values::Letters(vec![0; size]),
@@ -45,7 +45,7 @@ impl Payloads {
     }
 
     /// Generates the key and value of the next record, whose sequence number is `number`.
-    pub fn next(&mut self, number: u64) -> (Option<String>, &[u8]) {
+    pub(super) fn next(&mut self, number: u64) -> (Option<String>, &[u8]) {
         let value = match &mut self.values {
             Values::Letters(letters) => {
                 letters.fill_with(|| b'A' + self.random.below(26) as u8);

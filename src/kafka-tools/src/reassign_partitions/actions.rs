@@ -14,7 +14,7 @@ use ottla_client::admin::reassignments::{Reassignment, ReplicationFactor};
 use ottla_client::{Client, Error, TopicPartition};
 use std::time::Duration;
 
-pub async fn list(client: &Client) -> Outcome {
+pub(super) async fn list(client: &Client) -> Outcome {
     let ongoing = client.list_reassignments().await.map_err(executed)?;
     outln!(
         "{}",
@@ -31,7 +31,7 @@ pub async fn list(client: &Client) -> Outcome {
     Ok(())
 }
 
-pub async fn execute(client: &Client, options: &Options, plan: &Plan) -> Outcome {
+pub(super) async fn execute(client: &Client, options: &Options, plan: &Plan) -> Outcome {
     let (rates, timeout) = (Rates::of(options)?, timeout(options)?);
     plan.check()?;
     let ongoing = client.list_reassignments().await.map_err(executed)?;
@@ -89,7 +89,7 @@ async fn alter(
     targets.iter().filter_map(|&(partition, _)| Some(format!("{partition}: {}", failure(partition)?.message))).collect()
 }
 
-pub async fn verify(client: &Client, options: &Options, plan: &Plan) -> Outcome {
+pub(super) async fn verify(client: &Client, options: &Options, plan: &Plan) -> Outcome {
     let ongoing = client.list_reassignments().await.map_err(executed)?;
     let assignment = current::assignment(client, &plan.topics(), Unknown::Empty).await?;
     outln!("Status of partition reassignment:");
@@ -114,7 +114,7 @@ pub async fn verify(client: &Client, options: &Options, plan: &Plan) -> Outcome 
     Ok(())
 }
 
-pub async fn cancel(client: &Client, options: &Options, plan: &Plan) -> Outcome {
+pub(super) async fn cancel(client: &Client, options: &Options, plan: &Plan) -> Outcome {
     let timeout = timeout(options)?;
     let mut active = client.list_reassignments().await.map_err(executed)?;
     active.retain(|partition, it| plan.assignment.contains_key(partition) && it.adding.len() + it.removing.len() > 0);

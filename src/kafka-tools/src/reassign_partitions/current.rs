@@ -8,12 +8,12 @@ use serde_json::Value;
 
 /// How to treat a topic that does not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unknown {
+pub(super) enum Unknown {
     Empty,
     Failure,
 }
 
-pub async fn assignment(client: &Client, topics: &[String], unknown: Unknown) -> Result<Assignment, Exception> {
+pub(super) async fn assignment(client: &Client, topics: &[String], unknown: Unknown) -> Result<Assignment, Exception> {
     let mut assignment = Assignment::new();
     for (name, described) in client.describe_topics(topics).await.map_err(executed)? {
         match described {
@@ -28,7 +28,7 @@ pub async fn assignment(client: &Client, topics: &[String], unknown: Unknown) ->
 }
 
 /// Returns a rollback plan for this assignment, with the log directories of the live brokers.
-pub async fn as_plan(client: &Client, assignment: &Assignment, live: &[Node]) -> Result<Value, Exception> {
+pub(crate) async fn as_plan(client: &Client, assignment: &Assignment, live: &[Node]) -> Result<Value, Exception> {
     let mut replicas = Vec::new();
     for node in live {
         let own = assignment.iter().filter(|(_, brokers)| brokers.contains(&node.id));
@@ -38,7 +38,7 @@ pub async fn as_plan(client: &Client, assignment: &Assignment, live: &[Node]) ->
 }
 
 #[derive(Debug, Default)]
-pub struct ReplicaDirs {
+pub(crate) struct ReplicaDirs {
     pub current: Dirs,
     /// The target directories of the replicas that are moving.
     pub future: Dirs,
@@ -46,7 +46,7 @@ pub struct ReplicaDirs {
 
 /// Looks up the replicas' log directories. Precondition: `replicas` are grouped by broker, and sorted within each
 /// group.
-pub async fn replica_dirs(client: &Client, replicas: Vec<Replica>) -> Result<ReplicaDirs, Exception> {
+pub(crate) async fn replica_dirs(client: &Client, replicas: Vec<Replica>) -> Result<ReplicaDirs, Exception> {
     let mut replica_dirs = ReplicaDirs::default();
     for own in replicas.chunk_by(|one, next| one.broker == next.broker) {
         let broker = own[0].broker;

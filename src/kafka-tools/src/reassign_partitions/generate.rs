@@ -12,7 +12,7 @@ use ottla_client::{Client, Node};
 use ottla_controller::placement::{UsableBroker, place};
 use std::fmt::Display;
 
-pub async fn run(client: &Client, options: &Options) -> Outcome {
+pub(super) async fn run(client: &Client, options: &Options) -> Outcome {
     let ids = jdk::split(options.text("broker-list")?, ',').into_iter().map(jdk::number);
     let ids = distinct("Broker list", ids.collect::<Result<_, _>>()?)?;
     let topics = distinct("List of topics to reassign", topics(options.text("topics-to-move-json-file")?)?)?;

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Starts the moves. A broker rejects a move until the reassignment has created its replica, so requests are retried.
-pub async fn start(client: &Client, mut pending: Dirs, timeout: Duration) -> Outcome {
+pub(super) async fn start(client: &Client, mut pending: Dirs, timeout: Duration) -> Outcome {
     let begin = Instant::now();
     loop {
         for (replica, dir) in std::mem::take(&mut pending) {
@@ -42,7 +42,7 @@ pub async fn start(client: &Client, mut pending: Dirs, timeout: Duration) -> Out
 }
 
 /// Prints the state of each move. Returns true if all replicas exist and none is moving.
-pub async fn verify(client: &Client, targets: &Dirs) -> Outcome<bool> {
+pub(super) async fn verify(client: &Client, targets: &Dirs) -> Outcome<bool> {
     let replica_dirs = replica_dirs(client, targets.keys().cloned().collect()).await?;
     outln!("{}", jdk::join(targets.iter().map(|(replica, target)| state(replica, target, &replica_dirs)), "\n"));
     Ok(targets
@@ -69,7 +69,7 @@ fn state(replica: &Replica, target: &str, replica_dirs: &ReplicaDirs) -> String 
 }
 
 /// Cancels each move by reassigning the replica to its current directory.
-pub async fn cancel(client: &Client, targets: &Dirs, timeout: Duration) -> Outcome {
+pub(super) async fn cancel(client: &Client, targets: &Dirs, timeout: Duration) -> Outcome {
     let ReplicaDirs { mut current, future } = replica_dirs(client, targets.keys().cloned().collect()).await?;
     current.retain(|replica, _| targets.contains_key(replica) && future.contains_key(replica));
     if current.is_empty() {

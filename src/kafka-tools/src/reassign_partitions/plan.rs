@@ -11,17 +11,17 @@ use std::fmt;
 
 const ANY_DIR: &str = "any";
 
-pub type Assignment = BTreeMap<TopicPartition, Vec<i32>>;
-pub type Dirs = BTreeMap<Replica, String>;
+pub(super) type Assignment = BTreeMap<TopicPartition, Vec<i32>>;
+pub(super) type Dirs = BTreeMap<Replica, String>;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Replica {
+pub(super) struct Replica {
     pub broker: i32,
     pub partition: TopicPartition,
 }
 
 impl Replica {
-    pub fn new(broker: i32, partition: &TopicPartition) -> Replica {
+    pub(super) fn new(broker: i32, partition: &TopicPartition) -> Replica {
         Replica { broker, partition: partition.clone() }
     }
 }
@@ -33,7 +33,7 @@ impl fmt::Display for Replica {
 }
 
 #[derive(Debug, Default)]
-pub struct Plan {
+pub(super) struct Plan {
     pub assignment: Assignment,
     /// The target directories of the replicas whose entry is not `any`.
     pub dirs: Dirs,
@@ -42,7 +42,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    pub fn read(path: &str) -> Result<Plan, Exception> {
+    pub(super) fn read(path: &str) -> Result<Plan, Exception> {
         let document = json::parse(&crate::text_file::read(path)?)
             .map_err(|cause| operation_failed(cause.to_string()).caused_by(cause));
         let document = json::versioned(document?)?;
@@ -72,7 +72,7 @@ impl Plan {
     }
 
     /// Validates the plan without reference to a cluster.
-    pub fn check(&self) -> Result<(), Exception> {
+    pub(super) fn check(&self) -> Result<(), Exception> {
         let twice = jdk::join(duplicates(&self.named), ",");
         let repeats = self.named.iter().filter_map(|partition| {
             let brokers = jdk::join(duplicates(&self.assignment[partition]), ",");
@@ -95,16 +95,16 @@ impl Plan {
         }
     }
 
-    pub fn topics(&self) -> Vec<String> {
+    pub(super) fn topics(&self) -> Vec<String> {
         hash_set(self.named.iter().map(|partition| partition.topic.clone()).collect())
     }
 
-    pub fn brokers(&self) -> Vec<i32> {
+    pub(super) fn brokers(&self) -> Vec<i32> {
         hash_set(self.assignment.values().flatten().copied().collect())
     }
 }
 
-pub fn to_json(assignment: &Assignment, dirs: &Dirs) -> Value {
+pub(crate) fn to_json(assignment: &Assignment, dirs: &Dirs) -> Value {
     let entry = |(it, brokers): (&TopicPartition, &Vec<i32>)| {
         let dir = |broker: &i32| dirs.get(&Replica::new(*broker, it)).map_or(ANY_DIR, String::as_str);
         let dirs: Value = brokers.iter().map(dir).collect();

@@ -22,19 +22,19 @@ type Ongoing = BTreeMap<TopicPartition, Reassignment>;
 
 /// The throttle rates in bytes per second.
 #[derive(Debug)]
-pub struct Rates {
+pub(crate) struct Rates {
     between_brokers: Option<i64>,
     between_dirs: Option<i64>,
 }
 
 impl Rates {
-    pub fn of(options: &Options) -> Result<Rates, Exception> {
+    pub(crate) fn of(options: &Options) -> Result<Rates, Exception> {
         let rate = |name| options.number::<i64>(name).map(|rate| rate.filter(|rate| *rate >= 0));
         Ok(Rates { between_brokers: rate("throttle")?, between_dirs: rate("replica-alter-log-dirs-throttle")? })
     }
 
     /// Sets the throttles. Precondition: `before` includes every partition of the plan.
-    pub async fn set(&self, client: &Client, plan: &Plan, before: &Assignment, ongoing: &Ongoing) -> Outcome {
+    pub(crate) async fn set(&self, client: &Client, plan: &Plan, before: &Assignment, ongoing: &Ongoing) -> Outcome {
         if self.between_brokers.or(self.between_dirs).is_some() {
             outln!(
                 "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle \
@@ -88,7 +88,7 @@ fn replica_list(side: &Assignment, topic: &str) -> String {
     jdk::join(replicas, ",")
 }
 
-pub async fn clear(client: &Client, plan: &Plan) -> Outcome {
+pub(super) async fn clear(client: &Client, plan: &Plan) -> Outcome {
     let brokers = names(live_nodes(client).await?.iter().map(|node| node.id).chain(plan.brokers()).collect());
     outln!("Clearing broker-level throttles on broker{} {}", plural(brokers.len()), brokers.join(","));
     alter(client, Kind::Broker, &brokers, &[LEADER_RATE, FOLLOWER_RATE, LOG_DIR_RATE], None).await?;

@@ -14,17 +14,17 @@ type Record = Arc<AccessControlEntryRecord>;
 pub(crate) struct AclIndex(OrdSet<ByContent>);
 
 impl AclIndex {
-    pub fn insert(&mut self, record: Record) {
+    pub(crate) fn insert(&mut self, record: Record) {
         self.0.insert(ByContent(record));
     }
 
-    pub fn remove(&mut self, record: Record) {
+    pub(crate) fn remove(&mut self, record: Record) {
         self.0.remove(&ByContent(record));
     }
 
     /// Returns the entries that agree with the leading fields that `filter` specifies: resource type and name, then
     /// pattern type, principal and host. `None` if the filter does not name one resource.
-    pub fn candidates<'a>(&'a self, filter: &'a Filter) -> Option<impl Iterator<Item = &'a Record>> {
+    pub(crate) fn candidates<'a>(&'a self, filter: &'a Filter) -> Option<impl Iterator<Item = &'a Record>> {
         let is_one_resource = filter.resource_type != ResourceType::Any && filter.pattern_type != PatternType::Match;
         let name = filter.name.as_deref().filter(|_| is_one_resource)?;
         let pattern_type = Some(filter.pattern_type).filter(|it| *it != PatternType::Any);

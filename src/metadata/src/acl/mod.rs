@@ -2,7 +2,7 @@
 //!
 //! Pure. Names and codes are those of Kafka's `org.apache.kafka.common.acl` and `resource`.
 
-pub mod authorizer;
+pub(crate) mod authorizer;
 pub mod host;
 pub(crate) mod index;
 mod principal;

@@ -14,7 +14,8 @@ mod replication;
 mod stats;
 
 pub use replication::{ReplicationQuota, ThrottledReplicas};
-pub use stats::{Rate, TokenBucket, Windows};
+pub use stats::{Rate, Windows};
+pub(crate) use stats::TokenBucket;
 
 use ottla_base::sync::lock;
 use std::collections::BTreeMap;

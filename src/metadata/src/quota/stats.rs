@@ -24,7 +24,7 @@ impl Windows {
     }
 
     /// Returns the total length of all windows except the current one.
-    pub fn span_of_full_ms(self) -> u64 {
+    pub(crate) fn span_of_full_ms(self) -> u64 {
         (self.samples as u64 - 1).saturating_mul(self.window_ms)
     }
 }
@@ -77,7 +77,7 @@ impl Rate {
 
     /// Returns the current rate per second, measured since the oldest unexpired sample began but over at least one
     /// window (`SimpleRate`).
-    pub fn measure_since_first(&mut self, now_ms: u64, windows: Windows) -> f64 {
+    pub(crate) fn measure_since_first(&mut self, now_ms: u64, windows: Windows) -> f64 {
         self.purge(now_ms, windows);
         let total = self.samples.iter().fold(0.0, |total, sample| total + sample.value);
         let oldest = self.samples.iter().map(|sample| sample.start_ms).min().unwrap_or(now_ms);
@@ -117,20 +117,20 @@ impl Rate {
 /// A token bucket that refills at `limit` tokens per second. Its capacity is the amount refilled over the length of all
 /// windows.
 #[derive(Clone, Debug, Default)]
-pub struct TokenBucket {
+pub(crate) struct TokenBucket {
     /// The token balance and the time at which it was computed. `None` before the first use, when the bucket is full.
     state: Option<(f64, u64)>,
 }
 
 impl TokenBucket {
     /// Removes `value` tokens. The balance may become negative.
-    pub fn record(&mut self, value: f64, limit: f64, now_ms: u64, windows: Windows) {
+    pub(crate) fn record(&mut self, value: f64, limit: f64, now_ms: u64, windows: Windows) {
         let tokens = self.measure(limit, now_ms, windows);
         self.state = Some(((tokens - value).min(burst(limit, windows)), now_ms));
     }
 
     /// Refills the bucket up to `now_ms`, and returns the token balance.
-    pub fn measure(&mut self, limit: f64, now_ms: u64, windows: Windows) -> f64 {
+    pub(crate) fn measure(&mut self, limit: f64, now_ms: u64, windows: Windows) -> f64 {
         let full = burst(limit, windows);
         let tokens = match self.state {
             None => full,
@@ -141,7 +141,7 @@ impl TokenBucket {
     }
 
     /// Returns the milliseconds until a negative balance is back at zero, or `None` if the balance is not negative.
-    pub fn throttle_ms(&mut self, limit: f64, now_ms: u64, windows: Windows) -> Option<i64> {
+    pub(crate) fn throttle_ms(&mut self, limit: f64, now_ms: u64, windows: Windows) -> Option<i64> {
         let tokens = self.measure(limit, now_ms, windows);
         (tokens < 0.0).then(|| ottla_java::round(-tokens / limit * 1_000.0))
     }

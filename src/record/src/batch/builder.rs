@@ -128,7 +128,7 @@ impl BatchBuilder {
     }
 
     /// Overrides the base timestamp, which defaults to the first record's. Call this before adding records.
-    pub fn base_timestamp(&mut self, wall_ms: i64) -> &mut BatchBuilder {
+    pub(crate) fn base_timestamp(&mut self, wall_ms: i64) -> &mut BatchBuilder {
         self.base_timestamp = Some(wall_ms);
         self
     }

@@ -201,7 +201,7 @@ impl ValidatedBatch {
     }
 
     /// What [`ValidatedBatch::stamp`] encodes.
-    pub fn stamped_header(&self, base_offset: i64, partition_leader_epoch: i32) -> BatchHeader {
+    pub(crate) fn stamped_header(&self, base_offset: i64, partition_leader_epoch: i32) -> BatchHeader {
         BatchHeader { base_offset, partition_leader_epoch, ..self.header }
     }
 

@@ -37,7 +37,7 @@ pub(super) struct RecordWriter {
 
 impl RecordWriter {
     /// Creates a writer for a batch of at most `bytes_max` bytes, which begins with space for its header.
-    pub fn new(compression: Compression, bytes_max: usize, capacity: usize) -> RecordWriter {
+    pub(super) fn new(compression: Compression, bytes_max: usize, capacity: usize) -> RecordWriter {
         let mut memory = Reservation::default();
         let out = memory.resize(encoder_bytes(compression, 0)).map_err(WriteError::from).and_then(|()| {
             let mut out = Vec::with_capacity(capacity);
@@ -47,12 +47,12 @@ impl RecordWriter {
         RecordWriter { out, buffer: Vec::new(), bytes_max, capacity, compression, input_bytes: 0, memory }
     }
 
-    pub fn has_failed(&self) -> bool {
+    pub(super) fn has_failed(&self) -> bool {
         self.out.is_err()
     }
 
     /// Returns the batch without its header's values, and the reservation of its bytes.
-    pub fn finish(mut self) -> Result<(Vec<u8>, Reservation), WriteError> {
+    pub(super) fn finish(mut self) -> Result<(Vec<u8>, Reservation), WriteError> {
         self.flush();
         let out = self.out?.finish()?;
         if out.len() > self.bytes_max {

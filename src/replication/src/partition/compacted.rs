@@ -39,7 +39,7 @@ pub(super) struct CopyState {
 
 impl CopyState {
     /// Marks the log as up to date, because a copy of the leader's has replaced it.
-    pub fn finish_full_copy(&mut self) {
+    pub(crate) fn finish_full_copy(&mut self) {
         self.is_stale = false;
         self.harmless = Some(harmless_for_new_copy(self.report_at_startup));
     }

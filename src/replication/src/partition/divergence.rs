@@ -27,7 +27,7 @@ pub(super) struct LastTruncation {
 impl LastTruncation {
     /// Updates the state after an append. An append from a different leader clears it, because that leader may
     /// legitimately send the same records.
-    pub fn after_append_from(self, leader: i32) -> Option<LastTruncation> {
+    pub(crate) fn after_append_from(self, leader: i32) -> Option<LastTruncation> {
         (leader == self.leader).then_some(LastTruncation { is_refetched: true, ..self })
     }
 }

@@ -6,7 +6,7 @@ use ottla_base::invariant::{self, NEWEST, Violation, require};
 
 impl<P, F: FetchWait> Partition<P, F> {
     /// Checks all invariants of the partition and of its log. They need not hold while the log is offline.
-    pub fn check_invariants(&self) -> Result<(), Violation> {
+    pub(crate) fn check_invariants(&self) -> Result<(), Violation> {
         self.log.check_invariants()?;
         self.check_high_watermark()?;
         self.check_repair()?;

@@ -192,7 +192,7 @@ pub(super) struct LeaderState {
 impl LeaderState {
     /// Starts a leader epoch, or applies new metadata to the `known` state of the same epoch. The epoch begins at
     /// `start`, and the log ends at `end`.
-    pub fn new(
+    pub(super) fn new(
         leadership: &Leadership,
         local_id: i32,
         known: Option<LeaderState>,
@@ -239,22 +239,22 @@ impl LeaderState {
     }
 
     /// Returns the ISR that the controller last committed.
-    pub fn isr(&self) -> &[i32] {
+    pub(super) fn isr(&self) -> &[i32] {
         &self.isr
     }
 
     /// Whether `leadership` has the epochs that this leader already knows. (Only metadata carries the replica list.)
-    pub fn knows(&self, leadership: &Leadership) -> bool {
+    pub(super) fn knows(&self, leadership: &Leadership) -> bool {
         self.epoch == leadership.epoch && self.partition_epoch == leadership.partition_epoch
     }
 
     /// Whether `leadership` is older than this leader's state.
-    pub fn knows_later_than(&self, leadership: &Leadership) -> bool {
+    pub(crate) fn knows_later_than(&self, leadership: &Leadership) -> bool {
         self.epoch == leadership.epoch && self.partition_epoch > leadership.partition_epoch
     }
 
     /// Returns `min.insync.replicas`, capped at the replication factor.
-    pub fn effective_min_isr(&self, min_insync_replicas: usize) -> usize {
+    pub(crate) fn effective_min_isr(&self, min_insync_replicas: usize) -> usize {
         min_insync_replicas.min(self.replicas)
     }
 
@@ -268,7 +268,7 @@ impl LeaderState {
     }
 
     /// Records a follower's fetch. Returns false if it is stale or not from a follower.
-    pub fn fetched(&mut self, fetch: FollowerFetch, leader_end: i64, now: Now) -> bool {
+    pub(super) fn fetched(&mut self, fetch: FollowerFetch, leader_end: i64, now: Now) -> bool {
         if fetch.leader_epoch != self.epoch {
             // The fetch was delayed across a leader change, and the follower may have truncated since.
             return false;
@@ -287,7 +287,7 @@ impl LeaderState {
     }
 
     /// Creates a [`Presence`] for the follower of `fetch`, if that fetch was recorded and no ISR change is pending.
-    pub fn let_idle(&mut self, fetch: FollowerFetch) -> Option<Arc<Presence>> {
+    pub(crate) fn let_idle(&mut self, fetch: FollowerFetch) -> Option<Arc<Presence>> {
         let follower = self.followers.get_mut(&fetch.broker)?;
         let is_recorded = fetch.leader_epoch == self.epoch && follower.broker_epoch == Some(fetch.broker_epoch);
         let is_steady = self.proposed.is_none() && self.isr.contains(&fetch.broker);
@@ -296,7 +296,7 @@ impl LeaderState {
 
     /// Returns the lowest log end offset in the maximal ISR, including the leader's `local_end`. A caught-up follower
     /// that is about to join counts too: it could never join if the high watermark ran ahead of it.
-    pub fn replicated_end(&self, local_end: i64, peers: &Peers, now: Now) -> i64 {
+    pub(crate) fn replicated_end(&self, local_end: i64, peers: &Peers, now: Now) -> i64 {
         let mut end = local_end;
         for (id, follower) in &self.followers {
             if follower.log_end_offset < end
@@ -310,12 +310,12 @@ impl LeaderState {
     }
 
     /// Whether a follower outside the maximal ISR may hold the high watermark back.
-    pub fn has_joining_follower(&self, lag_ms_max: u64, now: Now) -> bool {
+    pub(super) fn has_joining_follower(&self, lag_ms_max: u64, now: Now) -> bool {
         self.followers.iter().any(|(id, it)| !self.is_in_maximal_isr(*id) && it.is_joining(lag_ms_max, now))
     }
 
     /// Proposes to add a follower that has caught up to the ISR.
-    pub fn expand(&mut self, id: i32, high_watermark: i64, peers: &Peers, local_id: i32) -> Option<IsrProposal> {
+    pub(crate) fn expand(&mut self, id: i32, high_watermark: i64, peers: &Peers, local_id: i32) -> Option<IsrProposal> {
         let follower = self.followers.get(&id)?;
         let is_in_sync = follower.log_end_offset >= high_watermark && follower.log_end_offset >= self.start_offset;
         if self.proposed.is_some()
@@ -331,7 +331,7 @@ impl LeaderState {
     }
 
     /// Proposes to remove lagging followers from the ISR, or the leader itself if no in-sync follower reaches it.
-    pub fn shrink(&mut self, own: LocalReplica, peers: &Peers, now: Now) -> Option<IsrProposal> {
+    pub(super) fn shrink(&mut self, own: LocalReplica, peers: &Peers, now: Now) -> Option<IsrProposal> {
         let local_id = own.id;
         let leader_end = own.end;
         if self.proposed.is_some() {
@@ -365,13 +365,13 @@ impl LeaderState {
     }
 
     /// Whether the controller was asked for an ISR without this leader, and may have granted it.
-    pub fn is_handing_over(&self, local_id: i32) -> bool {
+    pub(crate) fn is_handing_over(&self, local_id: i32) -> bool {
         self.proposed.as_ref().is_some_and(|isr| !isr.contains(&local_id))
     }
 
     /// Records that the controller rejected the handover. Either it does not support handovers (Apache Kafka), or
     /// no follower can lead.
-    pub fn on_handover_rejected(&mut self) {
+    pub(crate) fn on_handover_rejected(&mut self) {
         self.proposed = None;
         self.is_handover_rejected = true;
     }
@@ -393,14 +393,14 @@ impl LeaderState {
     }
 
     /// Whether `proposal` is still in flight.
-    pub fn is_proposing(&self, proposal: &IsrProposal) -> bool {
+    pub(super) fn is_proposing(&self, proposal: &IsrProposal) -> bool {
         self.proposed.is_some()
             && self.epoch == proposal.leader_epoch
             && self.partition_epoch == proposal.partition_epoch
     }
 
     /// Applies the controller's response (`handleAlterPartitionUpdate`, `handleAlterPartitionError`).
-    pub fn on_alter_partition_response(
+    pub(crate) fn on_alter_partition_response(
         &mut self,
         proposal: &IsrProposal,
         response: Result<AlteredPartition, KafkaError>,
@@ -440,7 +440,7 @@ impl LeaderState {
     }
 
     /// In-sync followers whose log holds `offset`, the most caught up first.
-    pub fn readable_at(&self, offset: i64) -> Vec<i32> {
+    pub(super) fn readable_at(&self, offset: i64) -> Vec<i32> {
         let holds = |follower: &Follower| follower.log_start_offset <= offset && offset <= follower.log_end_offset;
         let mut found: Vec<(i64, i32)> = self
             .followers
@@ -453,20 +453,20 @@ impl LeaderState {
     }
 
     /// Returns the lowest offset that a follower has last fetched from, within the last `within_ms`.
-    pub fn lowest_fetch_offset(&self, within_ms: u64, now: Now) -> Option<i64> {
+    pub(crate) fn lowest_fetch_offset(&self, within_ms: u64, now: Now) -> Option<i64> {
         let has_fetched =
             |it: &&Follower| it.log_end_offset >= 0 && now.mono_ms.saturating_sub(it.last_fetch_ms()) <= within_ms;
         self.followers.values().filter(has_fetched).map(|follower| follower.log_end_offset).min()
     }
 
     /// Whether a follower has not fetched in this leader epoch, and has had no more than `within_ms` to do so.
-    pub fn awaits_first_fetch(&self, within_ms: u64, now: Now) -> bool {
+    pub(crate) fn awaits_first_fetch(&self, within_ms: u64, now: Now) -> bool {
         let is_new = |it: &Follower| now.mono_ms.saturating_sub(it.known_since_mono_ms) <= within_ms;
         self.followers.values().any(|follower| follower.log_end_offset < 0 && is_new(follower))
     }
 
     /// Returns the lowest log start offset of the leader and its live followers (`lowWatermarkIfLeader`).
-    pub fn low_watermark(&self, local_start: i64, peers: &Peers) -> i64 {
+    pub(super) fn low_watermark(&self, local_start: i64, peers: &Peers) -> i64 {
         let alive = self.followers.iter().filter(|(id, _)| peers.is_active(**id));
         alive.map(|(_, follower)| follower.log_start_offset).fold(local_start, i64::min)
     }

@@ -42,7 +42,7 @@ mod compacted_tests;
 mod delete_records;
 mod divergence;
 pub mod fetcher;
-pub mod follower;
+pub(crate) mod follower;
 #[cfg(test)]
 mod handover_tests;
 #[cfg(test)]

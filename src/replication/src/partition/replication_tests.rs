@@ -50,7 +50,7 @@ fn open_log(path: &std::path::Path, config: LogConfig, recovery_point: i64) -> L
 }
 
 impl Cluster {
-    pub fn new(ids: &[i32], min_isr: usize) -> Cluster {
+    pub(super) fn new(ids: &[i32], min_isr: usize) -> Cluster {
         let dir = tempfile::tempdir().unwrap();
         let peers = Arc::new(Peers::new(1_000));
         peers.set_active(ids.iter().map(|id| (*id, 100 + i64::from(*id))).collect());
@@ -62,12 +62,12 @@ impl Cluster {
         Cluster { replicas, peers, epoch: -1, partition_epoch: -1, now: at(0), is_leader_silent: false, _dir: dir }
     }
 
-    pub fn replica(&mut self, id: i32) -> &mut Partition<u32, NoWait> {
+    pub(super) fn replica(&mut self, id: i32) -> &mut Partition<u32, NoWait> {
         self.replicas.get_mut(&id).unwrap()
     }
 
     /// Closes a replica, lets `change` work on its directory, and opens it again without a role.
-    pub fn restart(&mut self, id: i32, change: impl FnOnce(&std::path::Path)) {
+    pub(super) fn restart(&mut self, id: i32, change: impl FnOnce(&std::path::Path)) {
         let Partition { mut log, topic_id, min_insync_replicas, peers, .. } = self.replicas.remove(&id).unwrap();
         log.close_clean(self.now).unwrap();
         let (path, config, committed, end) =
@@ -80,7 +80,7 @@ impl Cluster {
     }
 
     /// Elects `leader`, and delivers the new metadata to the brokers in `notified`.
-    pub fn elect(&mut self, leader: i32, isr: &[i32], notified: &[i32]) {
+    pub(super) fn elect(&mut self, leader: i32, isr: &[i32], notified: &[i32]) {
         self.epoch += 1;
         self.partition_epoch += 1;
         let leadership = Leadership {
@@ -99,15 +99,15 @@ impl Cluster {
         }
     }
 
-    pub fn produce(&mut self, leader: i32, values: &[&str]) {
+    pub(super) fn produce(&mut self, leader: i32, values: &[&str]) {
         values.iter().for_each(|value| self.produce_record(leader, None, Some(value)));
     }
 
-    pub fn produce_record(&mut self, leader: i32, key: Option<&str>, value: Option<&str>) {
+    pub(crate) fn produce_record(&mut self, leader: i32, key: Option<&str>, value: Option<&str>) {
         self.produce_stamped(leader, WALL_MS, key, value);
     }
 
-    pub fn produce_stamped(&mut self, leader: i32, timestamp: i64, key: Option<&str>, value: Option<&str>) {
+    pub(crate) fn produce_stamped(&mut self, leader: i32, timestamp: i64, key: Option<&str>, value: Option<&str>) {
         let (key, value, now) = (key.map(str::as_bytes), value.map(str::as_bytes), self.now);
         let bytes = BatchBuilder::new(0).append_kv(timestamp, key, value).build().unwrap();
         let work = PartitionAppend {
@@ -121,7 +121,7 @@ impl Cluster {
     }
 
     /// Runs one fetch of a follower, and returns its next action.
-    pub fn fetch(&mut self, follower: i32) -> Follow {
+    pub(super) fn fetch(&mut self, follower: i32) -> Follow {
         let now = self.now;
         let asked = self.replica(follower).fetch_position().expect("the replica is a follower");
         let leader = self.replica(asked.leader);
@@ -173,7 +173,7 @@ impl Cluster {
         follow
     }
 
-    pub fn content(&mut self, id: i32) -> Bytes {
+    pub(super) fn content(&mut self, id: i32) -> Bytes {
         let view = self.replica(id).view();
         view.log.read(view.log.log_start_offset, 1 << 20, view.log.log_end_offset, true).unwrap().read_all().unwrap()
     }

@@ -34,7 +34,7 @@ pub(super) struct SuspectBatch {
 
 impl SuspectBatch {
     /// Whether this batch caused a response for `offset` to be rejected.
-    pub fn is_rejected_at(self, offset: i64) -> bool {
+    pub(crate) fn is_rejected_at(self, offset: i64) -> bool {
         self.offset == offset && self.rejected.is_some()
     }
 }

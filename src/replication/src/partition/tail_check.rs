@@ -36,7 +36,7 @@ pub(super) enum TailCheck {
 
 impl TailCheck {
     /// Returns the offset to fetch without a last fetched epoch, if any.
-    pub fn fetch_offset(self, log_end_offset: i64) -> Option<i64> {
+    pub(super) fn fetch_offset(self, log_end_offset: i64) -> Option<i64> {
         match self {
             TailCheck::Due | TailCheck::Done => None,
             TailCheck::LastOffset => Some(log_end_offset - 1),
@@ -51,7 +51,7 @@ impl TailCheck {
 
     /// Ends a comparison for which the leader cannot serve the batches. The follower's may be the only copy. Returns
     /// whether one was in progress.
-    pub fn abandon(&mut self) -> bool {
+    pub(crate) fn abandon(&mut self) -> bool {
         let is_comparing = self.is_comparing();
         if is_comparing {
             *self = TailCheck::Done;

@@ -34,7 +34,7 @@ pub(super) enum RecordState {
 
 impl RecordState {
     /// The number of this state in the share coordinator's records.
-    pub fn id(&self) -> i8 {
+    pub(super) fn id(&self) -> i8 {
         match self {
             RecordState::Available => 0,
             RecordState::Acquired(..) => 1,
@@ -45,17 +45,17 @@ impl RecordState {
     }
 
     /// The state for a recorded number. Unknown numbers and locks count as available, so the record is delivered again.
-    pub fn of_id(id: i8) -> RecordState {
+    pub(crate) fn of_id(id: i8) -> RecordState {
         let known = [RecordState::Acknowledged, RecordState::Archiving, RecordState::Archived];
         known.into_iter().find(|state| state.id() == id).unwrap_or(RecordState::Available)
     }
 
-    pub fn is_final(&self) -> bool {
+    pub(super) fn is_final(&self) -> bool {
         matches!(self, RecordState::Acknowledged | RecordState::Archived)
     }
 
     /// The state of a record that was rejected or delivered too often.
-    pub fn given_up(settings: &Settings) -> RecordState {
+    pub(super) fn given_up(settings: &Settings) -> RecordState {
         if settings.has_dead_letters { RecordState::Archiving } else { RecordState::Archived }
     }
 }
@@ -80,28 +80,28 @@ pub(super) struct Transition {
 }
 
 impl InFlightBatch {
-    pub fn new(offsets: Span, batch: Span, state: RecordState, delivery_count: i16) -> InFlightBatch {
+    pub(super) fn new(offsets: Span, batch: Span, state: RecordState, delivery_count: i16) -> InFlightBatch {
         InFlightBatch { offsets, batch, state, delivery_count, change: None }
     }
 
     /// The member that may acknowledge these records now.
-    pub fn holder(&self) -> Option<&str> {
+    pub(super) fn holder(&self) -> Option<&str> {
         match (&self.state, &self.change) {
             (RecordState::Acquired(member_id, _), None) => Some(member_id),
             _ => None,
         }
     }
 
-    pub fn deadline_ms(&self) -> Option<u64> {
+    pub(super) fn deadline_ms(&self) -> Option<u64> {
         if let RecordState::Acquired(_, until_ms) = self.state { Some(until_ms) } else { None }
     }
 
-    pub fn has_expired(&self, now: Now) -> bool {
+    pub(super) fn has_expired(&self, now: Now) -> bool {
         self.deadline_ms().is_some_and(|until_ms| until_ms <= now.mono_ms)
     }
 
     /// The state of these records after their member releases them or its lock expires.
-    pub fn released(&self, settings: &Settings) -> RecordState {
+    pub(super) fn released(&self, settings: &Settings) -> RecordState {
         if self.delivery_count < settings.delivery_limit {
             RecordState::Available
         } else {
@@ -109,7 +109,7 @@ impl InFlightBatch {
         }
     }
 
-    pub fn begin(&mut self, to: RecordState, write: WriteId) {
+    pub(super) fn begin(&mut self, to: RecordState, write: WriteId) {
         self.change = Some(Transition { to, write, is_rejected: false });
     }
 }
@@ -123,38 +123,38 @@ pub(super) struct InFlightRecords {
 }
 
 impl InFlightRecords {
-    pub fn new(start: i64) -> InFlightRecords {
+    pub(super) fn new(start: i64) -> InFlightRecords {
         InFlightRecords { start, runs: BTreeMap::new() }
     }
 
-    pub fn start(&self) -> i64 {
+    pub(super) fn start(&self) -> i64 {
         self.start
     }
 
     /// One past the last offset.
-    pub fn end(&self) -> i64 {
+    pub(super) fn end(&self) -> i64 {
         self.runs.last_key_value().map_or(self.start, |(last, _)| last + 1)
     }
 
-    pub fn run_count(&self) -> usize {
+    pub(crate) fn run_count(&self) -> usize {
         self.runs.len()
     }
 
-    pub fn runs(&self) -> impl Iterator<Item = &InFlightBatch> {
+    pub(super) fn runs(&self) -> impl Iterator<Item = &InFlightBatch> {
         self.runs.values()
     }
 
-    pub fn runs_mut(&mut self) -> impl Iterator<Item = &mut InFlightBatch> {
+    pub(crate) fn runs_mut(&mut self) -> impl Iterator<Item = &mut InFlightBatch> {
         self.runs.values_mut()
     }
 
     /// The runs that overlap `offsets`.
-    pub fn overlapping(&self, offsets: Span) -> impl Iterator<Item = &InFlightBatch> {
+    pub(crate) fn overlapping(&self, offsets: Span) -> impl Iterator<Item = &InFlightBatch> {
         self.runs.range(offsets.first..).map(|(_, run)| run).take_while(move |run| run.offsets.first <= offsets.last)
     }
 
     /// The runs within `offsets`, after splitting those that reach over either end.
-    pub fn split_range(&mut self, offsets: Span) -> impl Iterator<Item = &mut InFlightBatch> {
+    pub(crate) fn split_range(&mut self, offsets: Span) -> impl Iterator<Item = &mut InFlightBatch> {
         self.split_before(offsets.first);
         self.split_before(offsets.last.saturating_add(1));
         self.runs.range_mut(offsets.first..).map(|(_, run)| run).take_while(move |run| run.offsets.last <= offsets.last)
@@ -169,12 +169,12 @@ impl InFlightRecords {
     }
 
     /// Adds `run`, which must not overlap an existing run.
-    pub fn insert(&mut self, run: InFlightBatch) {
+    pub(super) fn insert(&mut self, run: InFlightBatch) {
         self.runs.insert(run.offsets.last, run);
     }
 
     /// The offsets in `offsets` that have no run.
-    pub fn holes(&self, offsets: Span) -> Vec<Span> {
+    pub(super) fn holes(&self, offsets: Span) -> Vec<Span> {
         let mut holes = Vec::new();
         let mut first = offsets.first;
         for run in self.overlapping(offsets) {
@@ -187,7 +187,7 @@ impl InFlightRecords {
     }
 
     /// Moves the start offset past the records that are acknowledged or archived.
-    pub fn advance(&mut self) {
+    pub(super) fn advance(&mut self) {
         while let Some(first) = self.runs.first_entry()
             && first.get().offsets.first == self.start
             && first.get().state.is_final()
@@ -196,7 +196,7 @@ impl InFlightRecords {
         }
     }
 
-    pub fn drop_below(&mut self, offset: i64) {
+    pub(crate) fn drop_below(&mut self, offset: i64) {
         if offset > self.start {
             self.split_before(offset);
             self.start = offset;

@@ -6,7 +6,7 @@ use ottla_base::invariant::{self, Violation, require};
 
 impl SharePartition {
     /// Checks all invariants. Like building a write, this takes time linear in the number of runs.
-    pub fn check_invariants(&self) -> Result<(), Violation> {
+    pub(crate) fn check_invariants(&self) -> Result<(), Violation> {
         self.check_start_offset()?;
         let mut next = self.start_offset();
         for run in self.in_flight.runs() {

@@ -22,7 +22,7 @@ const NAME_BYTES_PER_STEP: usize = 64;
 /// A type of the reader, and one of the writer.
 type Pair = (Id, Id);
 
-pub fn differences(reader: &Schema, writer: &Schema, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
+pub(super) fn differences(reader: &Schema, writer: &Schema, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
     let root = (reader.root, writer.root);
     let mut comparison = Comparison {
         reader: &reader.types,

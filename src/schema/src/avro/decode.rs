@@ -11,7 +11,7 @@ use crate::memory::{Memory, quoted_bytes};
 use crate::{DEPTH_MAX, DecodedText, Extent, Invalid, zigzag};
 
 #[derive(Clone, Copy, PartialEq)]
-pub enum Style {
+pub(super) enum Style {
     /// A union is shown as its value alone, and dates, times, decimals and UUIDs as strings.
     Readable,
     /// Avro's JSON encoding as Java writes it, except that an outermost union is its value alone. As in Java, bytes
@@ -48,7 +48,7 @@ enum DecodeError {
 // Each level of the recursion keeps several results on the stack.
 const _: () = assert!(size_of::<DecodeError>() <= 24);
 
-pub fn record(types: &Types, root: Id, payload: &[u8], style: Style, extent: Extent) -> Result<DecodedText, Invalid> {
+pub(super) fn record(types: &Types, root: Id, payload: &[u8], style: Style, extent: Extent) -> Result<DecodedText, Invalid> {
     let memory = Memory::default();
     let mut decoder = Decoder { types, style, extent, rest: payload, field: None, out: String::new(), memory };
     let decoded = match types[root].kind {

@@ -7,7 +7,7 @@ use crate::json_text::Json;
 use crate::{DEPTH_MAX, Invalid, Work};
 
 /// Checks the records from `first` on. Those before it belong to references.
-pub fn check(types: &Types, first: Id, work: &mut Work) -> Result<(), Invalid> {
+pub(super) fn check(types: &Types, first: Id, work: &mut Work) -> Result<(), Invalid> {
     for record in &types[first..] {
         let Kind::Record { fields, .. } = &record.kind else { continue };
         for (name, field) in fields {

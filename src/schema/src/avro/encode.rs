@@ -11,7 +11,7 @@ use crate::memory::Memory;
 use crate::{DEPTH_MAX, Invalid, zigzag};
 
 /// Encodes a record. Returns `None` for a null, which serializers send as a record without a value.
-pub fn record(types: &Types, root: Id, text: &str) -> Result<Option<Vec<u8>>, Invalid> {
+pub(super) fn record(types: &Types, root: Id, text: &str) -> Result<Option<Vec<u8>>, Invalid> {
     let _memory = Memory::for_json(text)?;
     let json = json_text::parse(text, "the record", Dialect::Avro)?;
     let mut encoder = Encoder { types, path: Vec::new(), out: Vec::new() };
@@ -26,7 +26,7 @@ pub fn record(types: &Types, root: Id, text: &str) -> Result<Option<Vec<u8>>, In
     }
 }
 
-pub struct Encoder<'a> {
+pub(super) struct Encoder<'a> {
     pub types: &'a Types,
     /// The fields that are being written, the outermost first.
     pub path: Vec<&'a str>,
@@ -85,7 +85,7 @@ impl<'a> Encoder<'a> {
         Ok((&types[branches[index]], inner))
     }
 
-    pub fn scalar(&mut self, this: &Type, json: &Json) -> Encoded {
+    pub(super) fn scalar(&mut self, this: &Type, json: &Json) -> Encoded {
         let unfit = || EncodeError::WrongType { value: excerpt(json), type_name: this.full_name().to_owned() };
         match &this.kind {
             Kind::Primitive(Primitive::Null) if *json == Json::Null => {}
@@ -112,18 +112,18 @@ impl<'a> Encoder<'a> {
     }
 
     /// Writes the item count of an array or map block. An empty collection has no block, only the terminating zero.
-    pub fn block(&mut self, count: usize) {
+    pub(super) fn block(&mut self, count: usize) {
         if count > 0 {
             self.long(count as i64);
         }
     }
 
-    pub fn sized(&mut self, bytes: &[u8]) {
+    pub(super) fn sized(&mut self, bytes: &[u8]) {
         self.long(bytes.len() as i64);
         self.out.extend(bytes);
     }
 
-    pub fn long(&mut self, value: i64) {
+    pub(super) fn long(&mut self, value: i64) {
         zigzag::write(value, &mut self.out);
     }
 }
@@ -138,7 +138,7 @@ fn real<T: std::str::FromStr>(json: &Json) -> Option<T> {
     json.as_number().or_else(not_finite)?.parse().ok()
 }
 
-pub fn bytes(json: &Json) -> Encoded<Vec<u8>> {
+pub(super) fn bytes(json: &Json) -> Encoded<Vec<u8>> {
     let bytes = json.as_str().and_then(|text| text.chars().map(|letter| u8::try_from(letter).ok()).collect());
     bytes.ok_or_else(|| EncodeError::NotBytes { value: excerpt(json) }.into())
 }

@@ -5,12 +5,12 @@ use super::quoted;
 use crate::{DECODED_BYTES_MAX, DEPTH_MAX, Invalid, Work};
 
 /// The error is boxed, because each level of an encoder's recursion keeps several results on the stack.
-pub type Encoded<T = ()> = Result<T, Box<EncodeError>>;
+pub(super) type Encoded<T = ()> = Result<T, Box<EncodeError>>;
 
 /// Each `value` is an excerpt of the offending JSON. Names that the message quotes are shortened too, because every
 /// failed attempt at a branch of a union builds an error.
 #[derive(Debug, thiserror::Error)]
-pub enum EncodeError {
+pub(super) enum EncodeError {
     // A limit is exceeded.
     #[error("values are nested more than {DEPTH_MAX} levels deep")]
     TooDeep,
@@ -59,7 +59,7 @@ pub enum EncodeError {
 
 impl EncodeError {
     /// Adds the field to the message. `path` has the names of the enclosing fields, the outermost first.
-    pub fn at(&self, path: &[&str]) -> Invalid {
+    pub(super) fn at(&self, path: &[&str]) -> Invalid {
         match path {
             [] => Invalid(self.to_string()),
             _ => Invalid(format!("in the field {}: {self}", quoted(&path.join(".")))),

@@ -8,7 +8,7 @@ use crate::json_text;
 const DEPTH_MAX: usize = 8;
 const BYTES_MAX: usize = 16 << 10;
 
-pub fn record(types: &Types, root: Id) -> String {
+pub(super) fn record(types: &Types, root: Id) -> String {
     let mut out = String::new();
     value(types, root, &mut Vec::new(), &mut out);
     out

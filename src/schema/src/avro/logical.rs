@@ -16,7 +16,7 @@ const CLASS_PROPERTIES: [&str; 4] = ["avro.java.string", "java-class", "java-key
 
 /// A valid logical type. `Other` covers those that are displayed as their underlying type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LogicalType {
+pub(super) enum LogicalType {
     Decimal { scale: usize },
     Uuid,
     Date,
@@ -28,14 +28,14 @@ pub enum LogicalType {
 
 /// What happens to a time that has more digits than its type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ExtraDigits {
+pub(super) enum ExtraDigits {
     Reject,
     Truncate,
 }
 
 /// Why a text has no bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unfit {
+pub(super) enum Unfit {
     #[error("is not a value of the type")]
     Invalid,
     #[error(
@@ -46,7 +46,7 @@ pub enum Unfit {
 }
 
 impl LogicalType {
-    pub fn of(kind: &Kind, properties: &Members) -> Option<LogicalType> {
+    pub(super) fn of(kind: &Kind, properties: &Members) -> Option<LogicalType> {
         use Primitive::{Bytes, Int, Long, String};
         if CLASS_PROPERTIES.iter().any(|&key| properties.get(key).and_then(Json::as_str).is_some()) {
             return None;
@@ -74,7 +74,7 @@ impl LogicalType {
     }
 
     /// Returns a date or time in ISO 8601, or `None` if the value is out of range.
-    pub fn number_text(self, value: i64) -> Option<String> {
+    pub(crate) fn number_text(self, value: i64) -> Option<String> {
         let instant = |per_second: i64| {
             let nanos = value.rem_euclid(per_second) * (NANOS_PER_SECOND / per_second);
             DateTime::from_timestamp(value.div_euclid(per_second), nanos as u32)
@@ -95,7 +95,7 @@ impl LogicalType {
     }
 
     /// Reverses [`LogicalType::number_text`].
-    pub fn number_of(self, text: &str, extra: ExtraDigits) -> Option<i64> {
+    pub(crate) fn number_of(self, text: &str, extra: ExtraDigits) -> Option<i64> {
         let units = |seconds: i64, nanos: u32, per_second: i64| {
             let (nanos, unit) = (i64::from(nanos), NANOS_PER_SECOND / per_second);
             let all = i128::from(seconds) * i128::from(per_second) + i128::from(nanos / unit);
@@ -124,7 +124,7 @@ impl LogicalType {
     }
 
     /// Reverses [`LogicalType::bytes_text`]. `size` is that of a fixed, and `properties` has a decimal's precision.
-    pub fn bytes_of(self, text: &str, size: Option<usize>, properties: &Members) -> Result<Vec<u8>, Unfit> {
+    pub(super) fn bytes_of(self, text: &str, size: Option<usize>, properties: &Members) -> Result<Vec<u8>, Unfit> {
         match self {
             LogicalType::Uuid => {
                 Uuid::try_parse(text).ok().filter(|_| text.len() == 36).map(Vec::from).ok_or(Unfit::Invalid)
@@ -144,7 +144,7 @@ impl LogicalType {
 
     /// Returns a UUID or a decimal as text. A decimal beyond the limit becomes a note, so that the rest of its record
     /// can still be read.
-    pub fn bytes_text(self, bytes: &[u8]) -> Option<String> {
+    pub(crate) fn bytes_text(self, bytes: &[u8]) -> Option<String> {
         match self {
             LogicalType::Uuid => Some(Uuid::from_slice(bytes).ok()?.to_string()),
             LogicalType::Decimal { scale } if !bytes.is_empty() => Some(match Unscaled::of_bytes(bytes) {

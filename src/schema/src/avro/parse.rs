@@ -21,7 +21,7 @@ const RESERVED: [&str; 10] =
     ["type", "name", "namespace", "doc", "aliases", "fields", "symbols", "items", "values", "size"];
 
 #[derive(Default)]
-pub struct Parser {
+pub(super) struct Parser {
     types: Types,
     /// The first definition of each full name. A record is here only once its definition has ended.
     defined: HashMap<String, Id>,
@@ -39,7 +39,7 @@ struct Location<'a> {
 
 impl Parser {
     /// Parses `text`, which may use the names of earlier texts, and returns its outermost type.
-    pub fn add(&mut self, text: &str) -> Result<Id, Invalid> {
+    pub(super) fn add(&mut self, text: &str) -> Result<Id, Invalid> {
         let first = self.types.len();
         self.memory.add_json(text)?;
         let root = self.any(json_text::parse(text, "the schema", Dialect::Avro)?, Location::default())?;
@@ -50,11 +50,11 @@ impl Parser {
         Ok(self.types[root].named.as_ref().map_or(root, |named| self.defined[named.name.full()]))
     }
 
-    pub fn next_id(&self) -> Id {
+    pub(super) fn next_id(&self) -> Id {
         self.types.len()
     }
 
-    pub fn finish(mut self) -> (Types, Memory) {
+    pub(super) fn finish(mut self) -> (Types, Memory) {
         self.types.shrink_to_fit();
         (self.types, self.memory)
     }

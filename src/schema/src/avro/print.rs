@@ -12,7 +12,7 @@ use crate::{DEPTH_MAX, Invalid, TEXT_BYTES_MAX};
 const PRINTED_BYTES_MAX: usize = 32 * TEXT_BYTES_MAX;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Form {
+pub(super) enum Form {
     AsWritten,
     /// Aliases, properties and the keys in values are sorted, a logical type stands first, and the default of a float
     /// or double has a point. Confluent parses its normalized text and prints it again, so the rest is as in Java.
@@ -22,7 +22,7 @@ pub enum Form {
 }
 
 /// Prints a schema. The types in `by_name` are printed by name only.
-pub fn text(types: &Types, root: Id, by_name: HashSet<String>, form: Form) -> Result<String, Invalid> {
+pub(super) fn text(types: &Types, root: Id, by_name: HashSet<String>, form: Form) -> Result<String, Invalid> {
     let mut printer = Printer { types, by_name, form, out: String::new(), memory: Memory::default() };
     printer.any(root, "", 0)?;
     printer.out.shrink_to_fit();

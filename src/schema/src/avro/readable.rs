@@ -20,7 +20,7 @@ const BYTES_PER_STEP: usize = 8;
 const STEPS_PER_FAILURE: usize = 16;
 
 /// Encodes a record. Returns `None` for a null, which serializers send as a record without a value.
-pub fn record(types: &Types, root: Id, text: &str, extra: ExtraDigits) -> Result<Option<Vec<u8>>, Invalid> {
+pub(super) fn record(types: &Types, root: Id, text: &str, extra: ExtraDigits) -> Result<Option<Vec<u8>>, Invalid> {
     let memory = Memory::for_json(text)?;
     let json = json_text::parse(text, "the record", Dialect::Strict)?;
     let encoder = Encoder { types, path: Vec::new(), out: Vec::new() };

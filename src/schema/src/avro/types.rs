@@ -6,11 +6,11 @@ use indexmap::{IndexMap, IndexSet};
 use super::logical::LogicalType;
 use crate::json_text::{Json, Members};
 
-pub type Types = Vec<Type>;
-pub type Id = usize;
+pub(super) type Types = Vec<Type>;
+pub(super) type Id = usize;
 
 #[derive(Debug)]
-pub struct Type {
+pub(super) struct Type {
     pub kind: Kind,
     /// The name, doc and aliases of a record, enum or fixed type.
     pub named: Option<Box<Named>>,
@@ -22,7 +22,7 @@ pub struct Type {
 /// The structure of a type. `Pending` is a forward reference by full name. All of these are resolved by the end of
 /// parsing.
 #[derive(Debug)]
-pub enum Kind {
+pub(super) enum Kind {
     Primitive(Primitive),
     Array(Id),
     Map(Id),
@@ -34,7 +34,7 @@ pub enum Kind {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Primitive {
+pub(super) enum Primitive {
     Null,
     Boolean,
     Int,
@@ -46,14 +46,14 @@ pub enum Primitive {
 }
 
 #[derive(Debug)]
-pub struct Named {
+pub(super) struct Named {
     pub name: Name,
     pub doc: Option<String>,
     pub aliases: IndexSet<Name>,
 }
 
 #[derive(Debug)]
-pub struct Field {
+pub(super) struct Field {
     pub type_id: Id,
     pub doc: Option<String>,
     pub default: Option<Json>,
@@ -64,24 +64,24 @@ pub struct Field {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Name {
+pub(super) struct Name {
     full: String,
     simple_at: usize,
 }
 
 impl Type {
-    pub fn of(kind: Kind) -> Type {
+    pub(super) fn of(kind: Kind) -> Type {
         Type { kind, named: None, properties: Members::new(), logical: None }
     }
 
     /// Returns the name that tells the branches of a union apart.
-    pub fn full_name(&self) -> &str {
+    pub(crate) fn full_name(&self) -> &str {
         self.named.as_ref().map_or(self.kind.word(), |named| named.name.full())
     }
 }
 
 impl Kind {
-    pub fn word(&self) -> &'static str {
+    pub(super) fn word(&self) -> &'static str {
         match self {
             Kind::Primitive(primitive) => primitive.word(),
             Kind::Array(_) => "array",
@@ -96,12 +96,12 @@ impl Kind {
 }
 
 impl Primitive {
-    pub fn named(word: &str) -> Option<Primitive> {
+    pub(super) fn named(word: &str) -> Option<Primitive> {
         use Primitive::*;
         [Null, Boolean, Int, Long, Float, Double, Bytes, String].into_iter().find(|primitive| primitive.word() == word)
     }
 
-    pub fn word(self) -> &'static str {
+    pub(super) fn word(self) -> &'static str {
         match self {
             Primitive::Null => "null",
             Primitive::Boolean => "boolean",
@@ -117,26 +117,26 @@ impl Primitive {
 
 impl Name {
     /// Builds a full name. `namespace` is ignored if `name` contains a dot, and is empty for no namespace.
-    pub fn new(name: &str, namespace: &str) -> Name {
+    pub(super) fn new(name: &str, namespace: &str) -> Name {
         let (namespace, simple) = name.rsplit_once('.').unwrap_or((namespace, name));
         let full = if namespace.is_empty() { simple.to_owned() } else { format!("{namespace}.{simple}") };
         Name { simple_at: full.len() - simple.len(), full }
     }
 
-    pub fn full(&self) -> &str {
+    pub(super) fn full(&self) -> &str {
         &self.full
     }
 
-    pub fn simple(&self) -> &str {
+    pub(super) fn simple(&self) -> &str {
         &self.full[self.simple_at..]
     }
 
-    pub fn namespace(&self) -> &str {
+    pub(super) fn namespace(&self) -> &str {
         &self.full[..self.simple_at.saturating_sub(1)]
     }
 
     /// Returns the name as it is written inside `namespace`.
-    pub fn within(&self, namespace: &str) -> &str {
+    pub(super) fn within(&self, namespace: &str) -> &str {
         let simple = self.simple();
         let is_keyword = Primitive::named(simple).is_some()
             || matches!(simple, "record" | "enum" | "array" | "map" | "union" | "fixed");

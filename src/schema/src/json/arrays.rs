@@ -8,7 +8,7 @@ const ITEMS: (&str, [&str; 4]) =
     ("Items", ["MIN_ITEMS_ADDED", "MIN_ITEMS_INCREASED", "MAX_ITEMS_ADDED", "MAX_ITEMS_DECREASED"]);
 
 impl Pair<'_, '_> {
-    pub fn arrays(&mut self) -> Result<(), Invalid> {
+    pub(super) fn arrays(&mut self) -> Result<(), Invalid> {
         let mut counts = self.writer_counts(|node| node.limits.items);
         for (length, rest) in self.of_writer(|node| Some((node.tuple.len(), node.items?))) {
             if self.kinds(self.writers, [rest])? == Kinds::NONE {

@@ -63,7 +63,7 @@ impl Writer<'_> {
     }
 
     /// Returns the cost of looking up a goal with this writer.
-    pub fn steps(&self) -> usize {
+    pub(super) fn steps(&self) -> usize {
         self.nodes.len() + self.value.map_or(0, Constant::steps)
     }
 }
@@ -231,7 +231,7 @@ impl<'a> Pair<'a, '_> {
     }
 
     /// Compares `unevaluatedProperties` or `unevaluatedItems`, whose meaning depends on all surrounding keywords.
-    pub fn unevaluated(&mut self, keyword: &str, schema: Option<Id>) -> Result<(), Invalid> {
+    pub(crate) fn unevaluated(&mut self, keyword: &str, schema: Option<Id>) -> Result<(), Invalid> {
         let Some(schema) = schema else { return Ok(()) };
         let text = format!("the reader has `{keyword}`, and the writer's schema is not the same");
         let alternatives = [self.accepts(schema, [ANYTHING])?, self.is_unchanged()];
@@ -241,7 +241,7 @@ impl<'a> Pair<'a, '_> {
 
     /// Compares `min…` and `max…`, where `keyword` is the rest of their names. `rules` are for an added minimum, an
     /// increased minimum, an added maximum and a decreased maximum.
-    pub fn counts(&mut self, (keyword, rules): (&str, [&'static str; 4]), reader: Counts, writer: Counts) {
+    pub(super) fn counts(&mut self, (keyword, rules): (&str, [&'static str; 4]), reader: Counts, writer: Counts) {
         if reader.min > writer.min {
             let text = format!("the reader's `min{keyword}` is {}, and the writer allows {}", reader.min, writer.min);
             self.reject(rules[usize::from(writer.min > 0)], format!("/min{keyword}"), text);
@@ -253,20 +253,20 @@ impl<'a> Pair<'a, '_> {
         }
     }
 
-    pub fn writer_counts(&self, counts: impl Fn(&Node) -> Counts) -> Counts {
+    pub(crate) fn writer_counts(&self, counts: impl Fn(&Node) -> Counts) -> Counts {
         self.writer.iter().fold(Counts::default(), |all, node| all.and(counts(node)))
     }
 
-    pub fn of_writer<T>(&self, keyword: impl Fn(&'a Node) -> Option<T>) -> Vec<T> {
+    pub(crate) fn of_writer<T>(&self, keyword: impl Fn(&'a Node) -> Option<T>) -> Vec<T> {
         self.writer.iter().copied().filter_map(keyword).collect()
     }
 
     /// Claims, for a property or an item, that the reader's node accepts what these nodes of the writer all accept.
-    pub fn accepts(&mut self, reader: Id, writer: impl IntoIterator<Item = Id>) -> Result<Claim<'a>, Invalid> {
+    pub(super) fn accepts(&mut self, reader: Id, writer: impl IntoIterator<Item = Id>) -> Result<Claim<'a>, Invalid> {
         Ok(Claim::Goal(self.inner_goal(reader, writer)?))
     }
 
-    pub fn inner_goal(&mut self, reader: Id, writer: impl IntoIterator<Item = Id>) -> Result<Goal<'a>, Invalid> {
+    pub(crate) fn inner_goal(&mut self, reader: Id, writer: impl IntoIterator<Item = Id>) -> Result<Goal<'a>, Invalid> {
         // Charge now, because one goal can depend on very many others.
         self.work.spend(proof::CLAIM_STEPS)?;
         let writer = Writer::of(self.writers.flatten(writer, self.work)?);
@@ -274,17 +274,17 @@ impl<'a> Pair<'a, '_> {
     }
 
     /// Claims that the reader's node accepts the current value, given that the writer's nodes in `more` also apply.
-    pub fn accepts_here(&mut self, reader: Id, more: impl IntoIterator<Item = Id>) -> Result<Claim<'a>, Invalid> {
+    pub(crate) fn accepts_here(&mut self, reader: Id, more: impl IntoIterator<Item = Id>) -> Result<Claim<'a>, Invalid> {
         Ok(Claim::Goal(self.goal_here(reader, more)?))
     }
 
-    pub fn goal_here(&mut self, reader: Id, more: impl IntoIterator<Item = Id>) -> Result<Goal<'a>, Invalid> {
+    pub(crate) fn goal_here(&mut self, reader: Id, more: impl IntoIterator<Item = Id>) -> Result<Goal<'a>, Invalid> {
         let writer = self.writer_with(more)?;
         Ok(Goal { question: Question::Accepts, reader, writer, ..self.goal })
     }
 
     /// Returns the writer with `more` nodes and without its unions, whose product would grow exponentially.
-    pub fn writer_with(&mut self, more: impl IntoIterator<Item = Id>) -> Result<Writer<'a>, Invalid> {
+    pub(crate) fn writer_with(&mut self, more: impl IntoIterator<Item = Id>) -> Result<Writer<'a>, Invalid> {
         self.work.spend(self.goal.writer.steps())?;
         let mut nodes = self.writers.flatten(more, self.work)?;
         nodes.extend(self.goal.writer.nodes.iter().filter(|&&id| self.writers.nodes[id].union.is_none()));
@@ -293,27 +293,27 @@ impl<'a> Pair<'a, '_> {
         Ok(Writer { nodes: nodes.into(), ..self.goal.writer })
     }
 
-    pub fn is_same(&self, reader: Id, writer: Id) -> Claim<'a> {
+    pub(super) fn is_same(&self, reader: Id, writer: Id) -> Claim<'a> {
         let unused = Writer::of(Vec::new());
         Claim::Goal(Goal { question: Question::IsSame(writer), reader, writer: unused, ..self.goal })
     }
 
     /// Claims that the reader's node equals one of the writer's.
-    pub fn is_unchanged(&self) -> Claim<'a> {
+    pub(super) fn is_unchanged(&self) -> Claim<'a> {
         Claim::any(self.goal.writer.nodes.iter().map(|&id| self.is_same(self.goal.reader, id)).collect::<Vec<_>>())
     }
 
     /// Returns the kinds that these nodes may accept together, without looking into unions.
-    pub fn kinds(&mut self, graph: &Graph, ids: impl IntoIterator<Item = Id>) -> Result<Kinds, Invalid> {
+    pub(super) fn kinds(&mut self, graph: &Graph, ids: impl IntoIterator<Item = Id>) -> Result<Kinds, Invalid> {
         let parts = graph.with_parts(ids, self.work)?;
         Ok(parts.into_iter().fold(Kinds::ALL, |kinds, id| kinds.and(graph.nodes[id].limits.kinds)))
     }
 
-    pub fn reject(&mut self, rule: &'static str, pointer: impl Into<String>, text: impl Into<String>) {
+    pub(super) fn reject(&mut self, rule: &'static str, pointer: impl Into<String>, text: impl Into<String>) {
         self.claims.push(Claim::fails(self.reason(rule, pointer, text)));
     }
 
-    pub fn reason(&self, rule: &'static str, pointer: impl Into<String>, text: impl Into<String>) -> Reason {
+    pub(super) fn reason(&self, rule: &'static str, pointer: impl Into<String>, text: impl Into<String>) -> Reason {
         Reason { rule, node: self.goal.reader, pointer: pointer.into(), text: text.into() }
     }
 }

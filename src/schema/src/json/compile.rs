@@ -26,7 +26,7 @@ pub(super) enum Draft {
 }
 
 impl Draft {
-    pub fn of(json: &Json) -> Option<Draft> {
+    pub(super) fn of(json: &Json) -> Option<Draft> {
         let Json::Object(members) = json else { return None };
         let uri = members.get("$schema")?.as_str()?;
         match resolve::split(uri).0.split_once("://json-schema.org/")?.1 {

@@ -68,7 +68,7 @@ pub(super) enum Type {
 
 impl Type {
     /// Returns `None` if `schema` is not one of Connect's.
-    pub fn parse(schema: &Json) -> Option<Type> {
+    pub(super) fn parse(schema: &Json) -> Option<Type> {
         let Json::Object(members) = schema else { return None };
         if members.iter().any(|(name, _)| matches!(Type::Schema.in_schema(name), Type::Plain)) {
             return None;
@@ -138,12 +138,12 @@ impl Type {
         Type::Map(Box::new(Type::Entry(Box::new([keys, values]))))
     }
 
-    pub fn pair(fields: [(&str, Type); 2]) -> Type {
+    pub(super) fn pair(fields: [(&str, Type); 2]) -> Type {
         Type::Struct(HashMap::from(fields.map(|(name, kind)| (name.to_owned(), kind))))
     }
 
     /// Returns the type of a member of a `Schema` or of its `Parameters`. It is `Plain` if Connect writes no such member.
-    pub fn in_schema(&self, name: &str) -> &Type {
+    pub(crate) fn in_schema(&self, name: &str) -> &Type {
         match (self, name) {
             (Type::Schema, "type" | "optional" | "name" | "version" | "field") => &Type::Structural,
             (Type::Schema, "fields" | "items" | "keys" | "values") => &Type::Schema,
@@ -159,14 +159,14 @@ impl Type {
     }
 
     /// Whether the rewriter gets a value in another form than the record has, or not at all.
-    pub fn is_converted(&self) -> bool {
+    pub(crate) fn is_converted(&self) -> bool {
         use Type::*;
         matches!(self, Bytes | Bits { .. } | Decimal { .. } | Constant(_) | Coordinate)
             || matches!(self, Date | Time { .. } | Timestamp { .. } | Interval)
     }
 
     /// Returns the type of an item, if a value of this type is a JSON array.
-    pub fn item(&self, index: usize) -> &Type {
+    pub(super) fn item(&self, index: usize) -> &Type {
         match self {
             Type::Array(item) | Type::Map(item) => item,
             Type::Schema => self,
@@ -176,7 +176,7 @@ impl Type {
     }
 
     /// Replaces a selected JSON number. One that does not fit the type is replaced as if it had none.
-    pub fn number(&self, rewriter: &mut dyn Rewriter, token: &str) -> Result<String, Unreadable> {
+    pub(super) fn number(&self, rewriter: &mut dyn Rewriter, token: &str) -> Result<String, Unreadable> {
         let mut seconds = |value: i64, unit_nanos: i128| i64::from(rewriter.time(i128::from(value) * unit_nanos));
         let integer = match (self, token.parse::<i64>()) {
             (Type::Date, Ok(days)) => seconds(days, NANOS_PER_SECOND * i128::from(SECONDS_PER_DAY)) / SECONDS_PER_DAY,
@@ -209,7 +209,7 @@ impl Type {
     }
 
     /// Returns the replacement of a JSON string, if any. The string need not be selected.
-    pub fn string(&self, rewriter: &mut dyn Rewriter, value: &str) -> Result<Option<Vec<u8>>, Unreadable> {
+    pub(super) fn string(&self, rewriter: &mut dyn Rewriter, value: &str) -> Result<Option<Vec<u8>>, Unreadable> {
         if matches!(self, Type::Bytes | Type::Bits { .. } | Type::Decimal { .. })
             && let Ok(bytes) = BASE64_STANDARD.decode(value)
         {

@@ -24,7 +24,7 @@ pub(super) struct Keywords<'a> {
 
 impl<'a> Keywords<'a> {
     /// Returns a keyword's value. A keyword that this draft does not define is ignored, whatever its value.
-    pub fn get(self, keyword: &str) -> Option<&'a Json> {
+    pub(super) fn get(self, keyword: &str) -> Option<&'a Json> {
         let value = self.members.get(keyword)?;
         let is_known = match keyword {
             "id" => self.draft == Draft::Four,
@@ -51,21 +51,21 @@ impl<'a> Keywords<'a> {
         self.get(keyword).map(|value| read(value).ok_or_else(|| invalid_value(keyword, value, allowed))).transpose()
     }
 
-    pub fn string(self, keyword: &str) -> Result<Option<&'a str>, KeywordError> {
+    pub(super) fn string(self, keyword: &str) -> Result<Option<&'a str>, KeywordError> {
         self.read(keyword, "a string", Json::as_str)
     }
 
-    pub fn flag(self, keyword: &str) -> Result<bool, KeywordError> {
+    pub(super) fn flag(self, keyword: &str) -> Result<bool, KeywordError> {
         let flag =
             self.read(keyword, "true or false", |value| if let Json::Bool(flag) = value { Some(*flag) } else { None });
         Ok(flag? == Some(true))
     }
 
-    pub fn array(self, keyword: &str) -> Result<Option<&'a [Json]>, KeywordError> {
+    pub(super) fn array(self, keyword: &str) -> Result<Option<&'a [Json]>, KeywordError> {
         self.read(keyword, "an array", |value| if let Json::Array(items) = value { Some(&items[..]) } else { None })
     }
 
-    pub fn entries(
+    pub(super) fn entries(
         self,
         keyword: &str,
     ) -> Result<impl Iterator<Item = (&'a String, &'a Json)> + use<'a>, KeywordError> {
@@ -74,7 +74,7 @@ impl<'a> Keywords<'a> {
         Ok(members?.into_iter().flat_map(|members| members.iter()))
     }
 
-    pub fn limits(self) -> Result<Constraints, KeywordError> {
+    pub(super) fn limits(self) -> Result<Constraints, KeywordError> {
         for keyword in ["title", "description", "format"] {
             self.string(keyword)?;
         }

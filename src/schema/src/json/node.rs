@@ -98,21 +98,21 @@ pub(super) struct Counts {
 
 impl Counts {
     /// Returns the intersection.
-    pub fn and(self, other: Counts) -> Counts {
+    pub(super) fn and(self, other: Counts) -> Counts {
         Counts { min: self.min.max(other.min), max: self.max.into_iter().chain(other.max).min() }
     }
 }
 
 impl Graph {
     /// Returns `ids` and their transitive parts in ascending order, without the nodes that constrain nothing.
-    pub fn flatten(&self, ids: impl IntoIterator<Item = Id>, work: &mut Work) -> Result<Vec<Id>, Invalid> {
+    pub(super) fn flatten(&self, ids: impl IntoIterator<Item = Id>, work: &mut Work) -> Result<Vec<Id>, Invalid> {
         let mut found = self.with_parts(ids, work)?;
         found.retain(|&id| self.nodes[id].constrains());
         found.sort_unstable();
         Ok(found)
     }
 
-    pub fn with_parts(&self, ids: impl IntoIterator<Item = Id>, work: &mut Work) -> Result<Vec<Id>, Invalid> {
+    pub(crate) fn with_parts(&self, ids: impl IntoIterator<Item = Id>, work: &mut Work) -> Result<Vec<Id>, Invalid> {
         let mut open: Vec<Id> = ids.into_iter().collect();
         let mut seen = HashSet::new();
         let mut found = Vec::new();
@@ -127,7 +127,7 @@ impl Graph {
     }
 
     /// Returns a path such as `#/properties/name`. In a referenced schema it begins with the reference's name.
-    pub fn path(&self, id: Id) -> String {
+    pub(super) fn path(&self, id: Id) -> String {
         let way = std::iter::successors(Some(id), |&id| self.places[id].0).take(2 * crate::DEPTH_MAX);
         let mut steps: Vec<&str> = way.map(|id| self.places[id].1.as_str()).collect();
         steps.reverse();
@@ -141,7 +141,7 @@ pub(super) fn step(keyword: &str, name: &str) -> String {
 }
 
 impl Node {
-    pub fn nothing() -> Node {
+    pub(super) fn nothing() -> Node {
         Node { limits: Constraints { kinds: Kinds::NONE, ..Constraints::default() }, ..Node::default() }
     }
 
@@ -155,14 +155,14 @@ impl Node {
     }
 
     /// Returns the subschemas that may apply to the same value.
-    pub fn in_place(&self) -> impl Iterator<Item = Id> {
+    pub(crate) fn in_place(&self) -> impl Iterator<Item = Id> {
         let branches = self.union.iter().flat_map(|union| &union.branches);
         let conditional = self.condition.iter().flatten().chain(self.dependent_schemas.values());
         self.parts.iter().chain(branches).chain(&self.not).chain(conditional).copied()
     }
 
     /// Returns all subschemas, each with its keyword and name.
-    pub fn links(&self) -> Vec<(&'static str, &str, Id)> {
+    pub(super) fn links(&self) -> Vec<(&'static str, &str, Id)> {
         let union = self.union.as_ref().map_or(("", &[][..]), |union| (union.keyword, &union.branches));
         let condition = self.condition.as_ref().map_or(&[][..], |ids| ids);
         let lists = [("allOf", &self.parts[..]), union, ("if", condition), ("prefixItems", &self.tuple)];
@@ -206,17 +206,17 @@ pub(super) fn steps(text: &str) -> usize {
 pub(super) struct Kinds(u8);
 
 impl Kinds {
-    pub const NONE: Kinds = Kinds(0);
-    pub const NULL: Kinds = Kinds(1);
-    pub const BOOLEAN: Kinds = Kinds(2);
-    pub const INTEGER: Kinds = Kinds(4);
-    pub const FRACTION: Kinds = Kinds(8);
-    pub const NUMBER: Kinds = Kinds(4 | 8);
-    pub const STRING: Kinds = Kinds(16);
-    pub const ARRAY: Kinds = Kinds(32);
-    pub const OBJECT: Kinds = Kinds(64);
-    pub const ALL: Kinds = Kinds(127);
-    pub const NAMED: [(&str, Kinds); 7] = [
+    pub(super) const NONE: Kinds = Kinds(0);
+    pub(crate) const NULL: Kinds = Kinds(1);
+    pub(crate) const BOOLEAN: Kinds = Kinds(2);
+    pub(crate) const INTEGER: Kinds = Kinds(4);
+    pub(crate) const FRACTION: Kinds = Kinds(8);
+    pub(crate) const NUMBER: Kinds = Kinds(4 | 8);
+    pub(crate) const STRING: Kinds = Kinds(16);
+    pub(crate) const ARRAY: Kinds = Kinds(32);
+    pub(crate) const OBJECT: Kinds = Kinds(64);
+    pub(super) const ALL: Kinds = Kinds(127);
+    pub(crate) const NAMED: [(&str, Kinds); 7] = [
         ("object", Kinds::OBJECT),
         ("array", Kinds::ARRAY),
         ("string", Kinds::STRING),
@@ -226,23 +226,23 @@ impl Kinds {
         ("null", Kinds::NULL),
     ];
 
-    pub fn and(self, other: Kinds) -> Kinds {
+    pub(super) fn and(self, other: Kinds) -> Kinds {
         Kinds(self.0 & other.0)
     }
 
-    pub fn or(self, other: Kinds) -> Kinds {
+    pub(super) fn or(self, other: Kinds) -> Kinds {
         Kinds(self.0 | other.0)
     }
 
-    pub fn without(self, other: Kinds) -> Kinds {
+    pub(super) fn without(self, other: Kinds) -> Kinds {
         Kinds(self.0 & !other.0)
     }
 
-    pub fn meets(self, other: Kinds) -> bool {
+    pub(crate) fn meets(self, other: Kinds) -> bool {
         self.0 & other.0 != 0
     }
 
-    pub fn each(self) -> impl Iterator<Item = Kinds> {
+    pub(super) fn each(self) -> impl Iterator<Item = Kinds> {
         (0..7).map(|bit| Kinds(1 << bit)).filter(move |kind| kind.meets(self))
     }
 }
@@ -277,7 +277,7 @@ pub(super) enum Constant {
 }
 
 impl Constant {
-    pub fn of(value: &Json) -> Constant {
+    pub(super) fn of(value: &Json) -> Constant {
         match value {
             Json::Null => Constant::Null,
             Json::Bool(value) => Constant::Bool(*value),
@@ -288,7 +288,7 @@ impl Constant {
         }
     }
 
-    pub fn kind(&self) -> Kinds {
+    pub(super) fn kind(&self) -> Kinds {
         match self {
             Constant::Null => Kinds::NULL,
             Constant::Bool(_) => Kinds::BOOLEAN,
@@ -300,7 +300,7 @@ impl Constant {
         }
     }
 
-    pub fn steps(&self) -> usize {
+    pub(super) fn steps(&self) -> usize {
         match self {
             Constant::Null | Constant::Bool(_) => 1,
             Constant::Number(number) => number.steps(),

@@ -14,7 +14,7 @@ const PROPERTIES: (&str, [&str; 4]) = (
 );
 
 impl<'a> Pair<'a, '_> {
-    pub fn objects(&mut self) -> Result<(), Invalid> {
+    pub(super) fn objects(&mut self) -> Result<(), Invalid> {
         let reader = self.reader;
         let mut names: BTreeSet<&'a String> = reader.properties.keys().collect();
         if reader.additional_properties.is_some() || !reader.pattern_properties.is_empty() {

@@ -23,7 +23,7 @@ pub(super) struct Patterns<'a> {
 
 impl<'a> Patterns<'a> {
     /// Returns whether `text` matches `pattern`, or `None` if that cannot be determined.
-    pub fn matches(&mut self, pattern: &'a str, text: &str, work: &mut Work) -> Result<Option<bool>, Invalid> {
+    pub(super) fn matches(&mut self, pattern: &'a str, text: &str, work: &mut Work) -> Result<Option<bool>, Invalid> {
         work.spend((1 + text.len() / 4).saturating_mul(1 + pattern.len() / 16))?;
         // Dialects differ in what letters, digits and ends of lines are, but not within printable ASCII.
         if pattern.len() > PATTERN_BYTES_MAX || !text.bytes().all(|byte| (b' '..=b'~').contains(&byte)) {

@@ -28,19 +28,19 @@ pub(super) enum Claim<'a, Goal, Reason> {
 }
 
 impl<'a, Goal: 'a, Reason: 'a> Claim<'a, Goal, Reason> {
-    pub fn holds() -> Self {
+    pub(super) fn holds() -> Self {
         Claim::All(Vec::new())
     }
 
-    pub fn fails(reason: Reason) -> Self {
+    pub(crate) fn fails(reason: Reason) -> Self {
         Claim::any([]).or_else(reason)
     }
 
-    pub fn any(claims: impl IntoIterator<Item = Self, IntoIter: 'a>) -> Self {
+    pub(super) fn any(claims: impl IntoIterator<Item = Self, IntoIter: 'a>) -> Self {
         Claim::Any(Box::new(claims.into_iter()))
     }
 
-    pub fn or_else(self, reason: Reason) -> Self {
+    pub(super) fn or_else(self, reason: Reason) -> Self {
         Claim::Else(Box::new(self), reason)
     }
 }

@@ -41,7 +41,7 @@ pub(super) enum Target<'a> {
 }
 
 impl<'a> Resources<'a> {
-    pub fn add_uri(&mut self, resource: usize, uri: String) -> Result<(), KeywordError> {
+    pub(crate) fn add_uri(&mut self, resource: usize, uri: String) -> Result<(), KeywordError> {
         self.uri_bytes += uri.len();
         if self.uri_bytes > ALL_URI_BYTES_MAX {
             return Err(KeywordError(format!(
@@ -53,7 +53,7 @@ impl<'a> Resources<'a> {
         Ok(())
     }
 
-    pub fn find(&self, from: usize, reference: &str) -> Option<Target<'a>> {
+    pub(super) fn find(&self, from: usize, reference: &str) -> Option<Target<'a>> {
         let (address, fragment) = split(reference);
         let fragment = percent_decode_str(fragment).decode_utf8_lossy();
         let here = &self.all[from];

@@ -24,7 +24,7 @@ const MAXIMUM: BoundNames = [
 ];
 
 impl<'a> Pair<'a, '_> {
-    pub fn scalars(&mut self) -> Result<(), Invalid> {
+    pub(crate) fn scalars(&mut self) -> Result<(), Invalid> {
         let read = self.reader.limits.kinds;
         let written = self.goal.writer.kinds;
         // Connect's converter reads a decimal both from base64 and from a number, whatever `decimal.format` says.

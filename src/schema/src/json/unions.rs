@@ -6,7 +6,7 @@ use crate::Invalid;
 
 impl<'a> Pair<'a, '_> {
     /// Returns, for each union of the writer, the claim that the reader accepts all its branches. One claim suffices.
-    pub fn writer_unions(&mut self) -> Result<Vec<(&'a Union, Claim<'a>)>, Invalid> {
+    pub(crate) fn writer_unions(&mut self) -> Result<Vec<(&'a Union, Claim<'a>)>, Invalid> {
         let mut claims = Vec::new();
         for union in self.of_writer(|node| node.union.as_ref()) {
             let mut cases = Vec::new();
@@ -20,7 +20,7 @@ impl<'a> Pair<'a, '_> {
         Ok(claims)
     }
 
-    pub fn reader_union(&mut self, union: &'a Union) -> Result<Claim<'a>, Invalid> {
+    pub(crate) fn reader_union(&mut self, union: &'a Union) -> Result<Claim<'a>, Invalid> {
         let keyword = union.keyword;
         let may_overlap = keyword == "oneOf" && self.may_overlap(union)?;
         if may_overlap && self.goal.policy == Policy::Exact {

@@ -15,7 +15,7 @@ use crate::{DIFFERENCES_MAX, Difference, Invalid, Work};
 /// The cost of queueing a pair of messages. It bounds memory, because one message may pair with many of the same name.
 const PAIR_STEPS: usize = 10;
 
-pub fn differences(reader: &Pool, writer: &Pool, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
+pub(super) fn differences(reader: &Pool, writer: &Pool, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
     let mut comparison = Comparison::new(reader, writer);
     if !comparison.has_same_package() {
         return Ok(comparison.found);
@@ -37,7 +37,7 @@ pub fn differences(reader: &Pool, writer: &Pool, work: &mut Work) -> Result<Vec<
     })
 }
 
-pub struct Comparison<'a> {
+pub(crate) struct Comparison<'a> {
     pub reader: &'a Pool,
     pub writer: &'a Pool,
     waiting: Vec<(&'a Message, &'a Message)>,
@@ -46,12 +46,12 @@ pub struct Comparison<'a> {
 }
 
 impl<'a> Comparison<'a> {
-    pub fn new(reader: &'a Pool, writer: &'a Pool) -> Comparison<'a> {
+    pub(crate) fn new(reader: &'a Pool, writer: &'a Pool) -> Comparison<'a> {
         Comparison { reader, writer, waiting: Vec::new(), seen: HashSet::new(), found: Vec::new() }
     }
 
     /// Rejects a change of the package.
-    pub fn has_same_package(&mut self) -> bool {
+    pub(crate) fn has_same_package(&mut self) -> bool {
         let read = &self.reader.file.package;
         let written = &self.writer.file.package;
         if read != written {
@@ -62,7 +62,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// Calls `compare` for each queued pair of messages. It may queue more, and returns its steps beyond the fields.
-    pub fn finish(
+    pub(crate) fn finish(
         mut self,
         work: &mut Work,
         compare: fn(&mut Comparison<'a>, &'a Message, &'a Message) -> usize,
@@ -78,19 +78,19 @@ impl<'a> Comparison<'a> {
         Ok(self.found)
     }
 
-    pub fn enqueue(&mut self, read: &'a Message, written: &'a Message) {
+    pub(crate) fn enqueue(&mut self, read: &'a Message, written: &'a Message) {
         if self.seen.insert((&read.name, &written.name)) {
             self.waiting.push((read, written));
         }
     }
 
-    pub fn reject(&mut self, rule: &'static str, path: &str, text: String) {
+    pub(crate) fn reject(&mut self, rule: &'static str, path: &str, text: String) {
         if self.found.len() < DIFFERENCES_MAX {
             self.found.push(Difference { rule, path: path.into(), text });
         }
     }
 
-    pub fn reject_field(&mut self, rule: &'static str, message: &Message, number: i32, field: &Field, text: &str) {
+    pub(crate) fn reject_field(&mut self, rule: &'static str, message: &Message, number: i32, field: &Field, text: &str) {
         let path = format!("{}.{}", message.name, field.name);
         self.reject(rule, &path, format!("the field '{path}' (number {number}) {text}"));
     }
@@ -120,7 +120,7 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    pub fn types(&mut self, read: &'a Field, written: &'a Field) -> Option<(&'static str, String)> {
+    pub(crate) fn types(&mut self, read: &'a Field, written: &'a Field) -> Option<(&'static str, String)> {
         let rule = match (self.reader.map(read), self.writer.map(written)) {
             (Some(read), Some(written)) => {
                 self.elements(read.0, written.0).or_else(|| self.elements(read.1, written.1))
@@ -170,12 +170,12 @@ impl<'a> Comparison<'a> {
     }
 }
 
-pub fn oneof_name<'a>(message: &'a Message, field: &Field) -> Option<&'a str> {
+pub(crate) fn oneof_name<'a>(message: &'a Message, field: &Field) -> Option<&'a str> {
     message.oneofs.get(field.oneof?).map(String::as_str)
 }
 
 /// Compares the labels of numeric fields, but only if both schemas spell one out.
-pub fn labels(read: &Field, written: &Field) -> Option<(&'static str, String)> {
+pub(super) fn labels(read: &Field, written: &Field) -> Option<(&'static str, String)> {
     let has_label = |field: &Field| field.label != Label::Optional || field.has_presence && field.oneof.is_none();
     if read.label == written.label || !read.is_number() || !has_label(read) || !has_label(written) {
         return None;

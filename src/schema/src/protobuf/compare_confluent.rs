@@ -15,7 +15,7 @@ use super::compare::{self, Comparison, labels, oneof_name};
 use super::pool::{Field, Label, Message, Pool, Type};
 use crate::{Difference, HARMLESS, Invalid, Work};
 
-pub fn differences(reader: &Pool, writer: &Pool, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
+pub(super) fn differences(reader: &Pool, writer: &Pool, work: &mut Work) -> Result<Vec<Difference>, Invalid> {
     let mut comparison = Comparison::new(reader, writer);
     if comparison.has_same_package() {
         work.spend(reader.file.messages.len() + writer.file.messages.len())?;

@@ -9,7 +9,7 @@ use super::tokens::{is_dotted_name, is_identifier, is_number, quoted, tokens, un
 use super::{NESTING_MAX, options};
 
 #[derive(Debug)]
-pub enum Constant {
+pub(super) enum Constant {
     /// A number or a name, with its sign.
     Word(String),
     Text(Vec<u8>),
@@ -19,7 +19,7 @@ pub enum Constant {
 }
 
 impl Constant {
-    pub fn of(option: &UninterpretedOption) -> Option<Constant> {
+    pub(super) fn of(option: &UninterpretedOption) -> Option<Constant> {
         if let Some(inside) = &option.aggregate_value {
             return fields(&mut tokens(inside).peekable(), None, 1);
         }
@@ -36,7 +36,7 @@ impl Constant {
 
     /// Returns the value as Java's client reprints it. Java takes an escaped byte for a Latin-1 character, and gathers
     /// the values of a repeated name in a list.
-    pub fn reprinted(self) -> Constant {
+    pub(crate) fn reprinted(self) -> Constant {
         match self {
             Constant::Word(_) => self,
             Constant::Text(bytes) => {
@@ -55,7 +55,7 @@ impl Constant {
     }
 
     /// Replaces each field's list of one value by that value.
-    pub fn without_single_lists(self) -> Constant {
+    pub(crate) fn without_single_lists(self) -> Constant {
         let field = |(name, value)| match value {
             Constant::List(mut items) if items.len() == 1 => (name, items.remove(0).without_single_lists()),
             value => (name, Constant::without_single_lists(value)),
@@ -68,7 +68,7 @@ impl Constant {
     }
 
     /// Sorts the fields by name, and drops empty lists.
-    pub fn sorted(self) -> Constant {
+    pub(super) fn sorted(self) -> Constant {
         match self {
             Constant::Word(_) | Constant::Text(_) => self,
             Constant::List(items) => Constant::List(items.into_iter().map(Constant::sorted).collect()),
@@ -82,7 +82,7 @@ impl Constant {
     }
 
     /// Appends the value to `out`. `indent` is the indentation of the line in which the value begins.
-    pub fn print(&self, out: &mut String, indent: usize) {
+    pub(super) fn print(&self, out: &mut String, indent: usize) {
         let (brackets, items): (_, Vec<_>) = match self {
             // Outside braces the parser rejects `-inf`, so print a number that overflows to it.
             Constant::Word(word) if word == "-inf" => return out.push_str("-1e999"),

@@ -41,7 +41,7 @@ impl Style {
     }
 }
 
-pub fn record(pool: &Pool, mut payload: &[u8], style: Style, extent: Extent) -> Result<DecodedText, Invalid> {
+pub(super) fn record(pool: &Pool, mut payload: &[u8], style: Style, extent: Extent) -> Result<DecodedText, Invalid> {
     let candidates = indexes::messages(pool, &mut payload)?;
     let message = candidates[0];
     let decoded = as_json(pool, message, payload, style, extent);
@@ -88,7 +88,7 @@ struct Decoder<'a> {
 
 /// The well-known types that are not shown as an object of their fields.
 #[derive(Clone, Copy, PartialEq)]
-pub enum WellKnown {
+pub(crate) enum WellKnown {
     /// `Struct`, `ListValue` and the wrapper types, which are shown as the value of their only field.
     OnlyField,
     Value,
@@ -98,7 +98,7 @@ pub enum WellKnown {
     Any,
 }
 
-pub fn well_known_type(message: &Message) -> Option<WellKnown> {
+pub(crate) fn well_known_type(message: &Message) -> Option<WellKnown> {
     Some(match message.name.strip_prefix("google.protobuf.")? {
         "Struct" | "ListValue" | "DoubleValue" | "FloatValue" | "Int64Value" | "UInt64Value" | "Int32Value"
         | "UInt32Value" | "BoolValue" | "StringValue" | "BytesValue" => WellKnown::OnlyField,

@@ -13,22 +13,22 @@ use super::{DECLARATIONS_MAX, NAME_BYTES_MAX, NESTING_MAX, options};
 use crate::{Invalid, Work};
 
 /// The number of `uninterpreted_option` in each message of options.
-pub const UNINTERPRETED: i32 = 999;
+pub(crate) const UNINTERPRETED: i32 = 999;
 
 /// The treatment of options that cannot be encoded.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Unresolved {
+pub(super) enum Unresolved {
     Keep,
     Drop,
 }
 
 /// Decodes a descriptor. Only the custom options that `pool` declares are kept.
-pub fn read(bytes: &[u8], pool: &Pool) -> Result<FileDescriptorProto, Invalid> {
+pub(super) fn read(bytes: &[u8], pool: &Pool) -> Result<FileDescriptorProto, Invalid> {
     read_with(bytes, pool, |options| options)
 }
 
 /// Like [`read`], but passes the options of each declaration through `adapt`.
-pub fn read_with(
+pub(crate) fn read_with(
     bytes: &[u8],
     pool: &Pool,
     adapt: fn(Vec<UninterpretedOption>) -> Vec<UninterpretedOption>,
@@ -53,7 +53,7 @@ pub fn read_with(
 }
 
 /// Encodes a descriptor. Precondition: `file` is the last file that was linked into `pool`.
-pub fn write(file: &FileDescriptorProto, pool: &Pool, unresolved: Unresolved) -> Result<Vec<u8>, Invalid> {
+pub(super) fn write(file: &FileDescriptorProto, pool: &Pool, unresolved: Unresolved) -> Result<Vec<u8>, Invalid> {
     let mut encoded = |holder: &str, scope: &str, mut bytes: &[u8]| {
         let mut out = Vec::new();
         while !bytes.is_empty() {

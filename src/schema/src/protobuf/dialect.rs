@@ -15,7 +15,7 @@ const START: &str = "ZqMark0";
 const HYPHEN: &str = "ZqMark1";
 
 /// Returns `text` in protoc's grammar, with the same line numbers. `None` if there is nothing to rewrite.
-pub fn rewritten(text: &str) -> Option<String> {
+pub(crate) fn rewritten(text: &str) -> Option<String> {
     if text.contains(MARKER) {
         return None;
     }
@@ -82,12 +82,12 @@ fn push_name(out: &mut String, name: &str, previous: &str) {
     }
 }
 
-pub fn unmarked(text: &str) -> String {
+pub(super) fn unmarked(text: &str) -> String {
     text.replace(START, "").replace(HYPHEN, "-")
 }
 
 /// Takes the markers out of the file's names. `None` if one stands elsewhere, such as in the name of an option.
-pub fn restored(mut file: FileDescriptorProto) -> Option<FileDescriptorProto> {
+pub(crate) fn restored(mut file: FileDescriptorProto) -> Option<FileDescriptorProto> {
     unmark(&mut file.package);
     unmark_declarations(&mut file.message_type, &mut file.extension);
     for method in file.service.iter_mut().flat_map(|service| &mut service.method) {

@@ -23,15 +23,15 @@ const DURATION_SECONDS_MAX: i64 = 315_576_000_000;
 const MESSAGE_DEPTH_MAX: usize = 2 * DEPTH_MAX + 1;
 
 /// Parses the text of a `google.protobuf.Timestamp`.
-pub type TimeParser = fn(&str) -> Option<DateTime<Utc>>;
+pub(super) type TimeParser = fn(&str) -> Option<DateTime<Utc>>;
 
 /// The only form of a time that the JSON mapping has.
-pub fn rfc_3339(text: &str) -> Option<DateTime<Utc>> {
+pub(crate) fn rfc_3339(text: &str) -> Option<DateTime<Utc>> {
     DateTime::parse_from_rfc3339(text).ok().map(|time| time.to_utc())
 }
 
 /// Encodes a record of the message `name`, in which the package is optional. The default is the first message.
-pub fn record(pool: &Pool, name: Option<&str>, text: &str, parse_time: TimeParser) -> Result<Vec<u8>, Invalid> {
+pub(super) fn record(pool: &Pool, name: Option<&str>, text: &str, parse_time: TimeParser) -> Result<Vec<u8>, Invalid> {
     let (indexes, message) = find(pool, name)?;
     let _memory = Memory::for_json(text)?;
     let json = json_text::parse(text, "the record", Dialect::Strict)?;
@@ -47,7 +47,7 @@ pub fn record(pool: &Pool, name: Option<&str>, text: &str, parse_time: TimeParse
 }
 
 /// Returns the message indexes of a message in the schema's own file, and the message.
-pub fn find<'a>(pool: &'a Pool, name: Option<&str>) -> Result<(Vec<usize>, &'a Message), Invalid> {
+pub(super) fn find<'a>(pool: &'a Pool, name: Option<&str>) -> Result<(Vec<usize>, &'a Message), Invalid> {
     let Some(name) = name else {
         let first = pool.file.messages.iter().find(|position| !pool.messages[**position].is_group);
         let first = first.ok_or_else(|| Invalid("the schema has no message".into()))?;
@@ -75,7 +75,7 @@ pub fn find<'a>(pool: &'a Pool, name: Option<&str>) -> Result<(Vec<usize>, &'a M
 }
 
 /// Returns the value of an unset proto2 field, encoded as field 1, or nothing if that is its type's zero.
-pub fn default_of(pool: &Pool, field: &Field) -> Vec<u8> {
+pub(crate) fn default_of(pool: &Pool, field: &Field) -> Vec<u8> {
     let default = match (&field.default, field.kind) {
         (Some(default), Type::Bytes) => STANDARD.encode(unescaped(default).unwrap_or_default()),
         (Some(default), _) => default.clone(),

@@ -12,7 +12,7 @@ use super::{Referenced, link, well_known};
 use crate::Invalid;
 
 /// Builds the pool, and completes `file` as protoc would, with full names for example.
-pub fn link(file: &mut FileDescriptorProto, references: &[Referenced<'_>]) -> Result<Pool, Invalid> {
+pub(super) fn link(file: &mut FileDescriptorProto, references: &[Referenced<'_>]) -> Result<Pool, Invalid> {
     let texts: HashMap<&str, &str> = references.iter().map(|reference| (reference.name, reference.text)).collect();
     let mut pool = Pool::default();
     // Maps each visited file to the files that importing it makes visible, or to `None` until it is linked.
@@ -55,7 +55,7 @@ pub fn link(file: &mut FileDescriptorProto, references: &[Referenced<'_>]) -> Re
 }
 
 /// Leaves out the imports that are missing or repeated, with which no client could load the descriptor.
-pub fn retain_loadable(file: &mut FileDescriptorProto, pool: &Pool) {
+pub(crate) fn retain_loadable(file: &mut FileDescriptorProto, pool: &Pool) {
     let mut new_positions: HashMap<String, i32> = HashMap::new();
     let paths = std::mem::take(&mut file.dependency);
     for path in paths.iter().filter(|path| !pool.missing_imports.contains(*path)) {

@@ -26,7 +26,7 @@ const CANDIDATES_MAX: usize = 16;
 
 /// The declarations of a text that affect the positions of its messages.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Positions {
+pub(super) struct Positions {
     /// Whether the text has a `map<…>` field or a group, each of which implies a message.
     pub has_implied: bool,
     /// Whether an implied message precedes a `message` block.
@@ -37,7 +37,7 @@ pub struct Positions {
 
 impl Positions {
     /// Analyzes `file`, which must come from the text parser.
-    pub fn of(file: &FileDescriptorProto) -> Positions {
+    pub(super) fn of(file: &FileDescriptorProto) -> Positions {
         let mut positions = Positions::default();
         positions.add(&file.message_type, &[], &file.extension);
         positions
@@ -70,12 +70,12 @@ impl Positions {
 
 /// Returns whether the parser generated this message for a `map<…>` field. An explicit `option map_entry` does not
 /// count, because the parser leaves it uninterpreted.
-pub fn is_implied_entry(message: &DescriptorProto) -> bool {
+pub(crate) fn is_implied_entry(message: &DescriptorProto) -> bool {
     message.options.as_ref().is_some_and(|options| options.map_entry())
 }
 
 /// Marks the map entries that came from `map<…>` fields as implied again. Encoding loses that distinction.
-pub fn restore_implied(decoded: &mut [DescriptorProto], as_written: &[DescriptorProto]) {
+pub(crate) fn restore_implied(decoded: &mut [DescriptorProto], as_written: &[DescriptorProto]) {
     for (message, written) in decoded.iter_mut().zip(as_written) {
         if is_implied_entry(written) {
             message.options.clone_from(&written.options);
@@ -85,7 +85,7 @@ pub fn restore_implied(decoded: &mut [DescriptorProto], as_written: &[Descriptor
 }
 
 /// Gives each message the position that it has if map entries are not counted.
-pub fn move_entries_last(messages: &mut [DescriptorProto]) {
+pub(crate) fn move_entries_last(messages: &mut [DescriptorProto]) {
     messages.sort_by_key(is_map_entry);
     messages.iter_mut().for_each(|message| move_entries_last(&mut message.nested_type));
 }
@@ -93,7 +93,7 @@ pub fn move_entries_last(messages: &mut [DescriptorProto]) {
 /// Reads a record's message indexes and returns the candidate messages. There is at least one, and there are several if
 /// the writer's way of counting cannot be determined. The indexes are a count and that many positions, as zigzag
 /// varints. A count of 0 is short for the first message.
-pub fn messages<'a>(pool: &'a Pool, payload: &mut &[u8]) -> Result<Vec<&'a Message>, Invalid> {
+pub(super) fn messages<'a>(pool: &'a Pool, payload: &mut &[u8]) -> Result<Vec<&'a Message>, Invalid> {
     let mut next = || match wire::varint(payload).map(zigzag::decode).map(usize::try_from) {
         Ok(Ok(number)) => Ok(number),
         _ => Err(Invalid("the record does not begin with the indexes of its message".into())),

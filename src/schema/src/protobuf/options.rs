@@ -32,26 +32,26 @@ fn is_set(options: &[UninterpretedOption], name: &str) -> bool {
 }
 
 /// Returns whether the message is a map entry. Java's serializer declares these explicitly, with `option map_entry`.
-pub fn is_map_entry(message: &DescriptorProto) -> bool {
+pub(crate) fn is_map_entry(message: &DescriptorProto) -> bool {
     message.options.as_ref().is_some_and(|options| options.map_entry()) || is_set(written!(message), "map_entry")
 }
 
 /// Returns the field's `packed` option, if it is set.
-pub fn is_packed(field: &prost_types::FieldDescriptorProto) -> Option<bool> {
+pub(crate) fn is_packed(field: &prost_types::FieldDescriptorProto) -> Option<bool> {
     let is_named = |option: &&UninterpretedOption| matches!(&option.name[..], [only] if !only.is_extension && only.name_part == "packed");
     let as_written = written!(field).iter().find(is_named).map(|option| option.identifier_value() == "true");
     as_written.or(field.options.as_ref().and_then(|options| options.packed))
 }
 
 /// Returns the shortest text that parses to this `f32` or `f64`.
-pub fn float(number: &dyn Debug) -> String {
+pub(crate) fn float(number: &dyn Debug) -> String {
     let text = format!("{number:?}").to_ascii_lowercase();
     text.strip_suffix(".0").filter(|whole| *whole != "-0").unwrap_or(&text).into()
 }
 
 /// Encodes an option, or returns `None` if it is undeclared or its value does not fit. `holder` is the full name of the
 /// options message, and extension names are resolved in `scope`.
-pub fn encode(pool: &Pool, holder: &str, scope: &str, option: &UninterpretedOption) -> Option<Vec<u8>> {
+pub(super) fn encode(pool: &Pool, holder: &str, scope: &str, option: &UninterpretedOption) -> Option<Vec<u8>> {
     let is_custom = option.name.first()?.is_extension;
     let pool = if is_custom { pool } else { well_known::descriptors() };
     let mut message = pool.message(holder)?;
@@ -134,7 +134,7 @@ fn encoded_word(pool: &Pool, field: &Field, word: &str) -> Option<Raw<'static>> 
 }
 
 /// Decodes the standard options and those that `pool` declares, in the order of their numbers.
-pub fn decode(pool: &Pool, holder: &str, bytes: &[u8], work: &mut Work) -> Result<Vec<UninterpretedOption>, Invalid> {
+pub(super) fn decode(pool: &Pool, holder: &str, bytes: &[u8], work: &mut Work) -> Result<Vec<UninterpretedOption>, Invalid> {
     let mut options = Vec::new();
     for (pool, is_extension) in [(well_known::descriptors(), false), (pool, true)] {
         let Some(message) = pool.message(holder) else { continue };
@@ -215,7 +215,7 @@ fn scalar_constant(pool: &Pool, field: &Field, scalar: Scalar<'_>) -> Constant {
     })
 }
 
-pub fn uninterpreted(constant: Constant) -> UninterpretedOption {
+pub(crate) fn uninterpreted(constant: Constant) -> UninterpretedOption {
     let mut option = UninterpretedOption::default();
     match constant {
         Constant::Text(bytes) => option.string_value = Some(bytes),

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-pub use prost_types::field_descriptor_proto::{Label, Type};
+pub(super) use prost_types::field_descriptor_proto::{Label, Type};
 
 #[derive(Debug, Default)]
-pub struct Pool {
+pub(super) struct Pool {
     pub messages: Vec<Message>,
     pub enums: Vec<Enum>,
     /// The declarations by full name, without a leading dot.
@@ -17,7 +17,7 @@ pub struct Pool {
 }
 
 #[derive(Debug, Default)]
-pub struct File {
+pub(super) struct File {
     pub index: usize,
     pub package: String,
     /// The top-level messages.
@@ -27,13 +27,13 @@ pub struct File {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct Symbol {
+pub(super) struct Symbol {
     pub kind: Kind,
     pub file: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Kind {
+pub(super) enum Kind {
     Package,
     Message(usize),
     Enum(usize),
@@ -43,7 +43,7 @@ pub enum Kind {
 }
 
 #[derive(Debug, Default)]
-pub struct Message {
+pub(super) struct Message {
     pub name: String,
     /// The length of the package at the start of `name`.
     pub package_bytes: usize,
@@ -64,7 +64,7 @@ pub struct Message {
 }
 
 #[derive(Debug)]
-pub struct Field {
+pub(super) struct Field {
     /// The field's name. For an extension, this and `json_name` are its full name in brackets.
     pub name: String,
     pub json_name: String,
@@ -83,7 +83,7 @@ pub struct Field {
 }
 
 #[derive(Debug, Default)]
-pub struct Enum {
+pub(super) struct Enum {
     pub name: String,
     /// The first name of each number.
     pub names: BTreeMap<i32, String>,
@@ -94,18 +94,18 @@ pub struct Enum {
 
 /// A set of the positions of files.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Files([u64; Files::MAX / 64]);
+pub(super) struct Files([u64; Files::MAX / 64]);
 
 impl Files {
-    pub const MAX: usize = 1024;
+    pub(super) const MAX: usize = 1024;
 
-    pub fn of(index: usize) -> Files {
+    pub(super) fn of(index: usize) -> Files {
         let mut files = Files::default();
         files.0[index / 64] = 1 << (index % 64);
         files
     }
 
-    pub fn add(&mut self, other: &Files) {
+    pub(super) fn add(&mut self, other: &Files) {
         self.0.iter_mut().zip(other.0).for_each(|(own, other)| *own |= other);
     }
 
@@ -116,23 +116,23 @@ impl Files {
 
 impl Message {
     /// Returns the name without the package, such as `Order.Line`.
-    pub fn local_name(&self) -> &str {
+    pub(crate) fn local_name(&self) -> &str {
         self.name[self.package_bytes..].trim_start_matches('.')
     }
 }
 
 impl Field {
-    pub fn is_message(&self) -> bool {
+    pub(crate) fn is_message(&self) -> bool {
         matches!(self.kind, Type::Message | Type::Group)
     }
 
-    pub fn is_number(&self) -> bool {
+    pub(super) fn is_number(&self) -> bool {
         !self.is_message() && !matches!(self.kind, Type::String | Type::Bytes)
     }
 }
 
 impl Pool {
-    pub fn message(&self, name: &str) -> Option<&Message> {
+    pub(super) fn message(&self, name: &str) -> Option<&Message> {
         match self.symbols.get(name)?.kind {
             Kind::Message(index) => Some(&self.messages[index]),
             _ => None,
@@ -140,14 +140,14 @@ impl Pool {
     }
 
     /// Returns the key and the value, if the field is a map.
-    pub fn map(&self, field: &Field) -> Option<(&Field, &Field)> {
+    pub(super) fn map(&self, field: &Field) -> Option<(&Field, &Field)> {
         let is_list = field.kind == Type::Message && field.label == Label::Repeated;
         let entry = self.messages.get(field.target).filter(|entry| is_list && entry.is_map_entry)?;
         Some((entry.fields.get(&1)?, entry.fields.get(&2)?))
     }
 
     /// Resolves a name by protoc's rule: the innermost scope that has the first part of `name` must have all of it.
-    pub fn resolve(&self, mut scope: &str, name: &str, fits: fn(Kind) -> bool) -> Option<Kind> {
+    pub(super) fn resolve(&self, mut scope: &str, name: &str, fits: fn(Kind) -> bool) -> Option<Kind> {
         let seen = |name: &str| {
             let symbol = self.symbols.get(name)?;
             (symbol.kind == Kind::Package || self.file.visible.has(symbol.file)).then_some(symbol.kind)
@@ -169,23 +169,23 @@ impl Pool {
     }
 }
 
-pub fn joined(scope: &str, name: &str) -> String {
+pub(super) fn joined(scope: &str, name: &str) -> String {
     if scope.is_empty() { name.into() } else { [scope, ".", name].concat() }
 }
 
 /// Returns the type's keyword in `.proto` text, such as `sint32`.
-pub fn keyword(kind: Type) -> String {
+pub(super) fn keyword(kind: Type) -> String {
     kind.as_str_name().trim_start_matches("TYPE_").to_ascii_lowercase()
 }
 
 /// Returns a field's default JSON name.
-pub fn camel_case(name: &str) -> String {
+pub(crate) fn camel_case(name: &str) -> String {
     let mut parts = name.split('_');
     let first = parts.next().unwrap_or_default().to_string();
     parts.fold(first, |name, part| name + &capitalized(part))
 }
 
-pub fn capitalized(word: &str) -> String {
+pub(super) fn capitalized(word: &str) -> String {
     let mut letters = word.chars();
     letters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(letters).collect()
 }

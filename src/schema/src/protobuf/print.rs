@@ -21,7 +21,7 @@ use super::{NESTING_MAX, text};
 use crate::Invalid;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Layout {
+pub(super) enum Layout {
     AsWritten,
     /// A written-out map entry becomes `map<…>` unless another message follows it, whose index would change for Java.
     /// Default JSON names are left out.
@@ -53,12 +53,12 @@ impl Layout {
 }
 
 /// Prints a file. It must have been validated by `link`, but may be a copy taken before linking.
-pub fn file(file: &FileDescriptorProto, layout: Layout) -> Result<String, Invalid> {
+pub(super) fn file(file: &FileDescriptorProto, layout: Layout) -> Result<String, Invalid> {
     spelled(file, layout, &Spelling::default())
 }
 
 /// Like [`file()`], with details that the descriptor does not have.
-pub fn spelled(file: &FileDescriptorProto, layout: Layout, spelling: &Spelling) -> Result<String, Invalid> {
+pub(super) fn spelled(file: &FileDescriptorProto, layout: Layout, spelling: &Spelling) -> Result<String, Invalid> {
     let is_proto3 = file.syntax() == "proto3";
     let mut printer = Printer { out: String::new(), indent: 0, layout, spelling, is_proto3 };
     if is_proto3 || !spelling.omits_syntax {

@@ -16,7 +16,7 @@ const DURATION_SECONDS_MAX: i64 = 315_576_000_000;
 
 type Rewritten = Result<Vec<u8>, Unreadable>;
 
-pub fn record(pool: &Pool, header_indexes: &[u8], payload: &[u8], rewriter: &mut dyn Rewriter) -> Rewritten {
+pub(super) fn record(pool: &Pool, header_indexes: &[u8], payload: &[u8], rewriter: &mut dyn Rewriter) -> Rewritten {
     let whole = [header_indexes, payload].concat();
     let mut body = &whole[..];
     let candidates = indexes::messages(pool, &mut body).map_err(|_| Unreadable::Malformed)?;

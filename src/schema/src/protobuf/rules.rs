@@ -10,14 +10,14 @@ use super::pool::{Enum, Label, Message, Type, keyword};
 use super::tokens::{escaped, is_identifier, unescaped};
 use crate::Invalid;
 
-pub const NUMBER_MAX: i32 = (1 << 29) - 1;
+pub(crate) const NUMBER_MAX: i32 = (1 << 29) - 1;
 
 fn violation<T>(place: &str, rule: &str) -> Result<T, Invalid> {
     Err(Invalid(format!("`{place:.600}`: {rule:.600}")))
 }
 
 /// Checks a message, and returns its extension ranges.
-pub fn message(name: &str, message: &DescriptorProto) -> Result<Vec<(i64, i64)>, Invalid> {
+pub(super) fn message(name: &str, message: &DescriptorProto) -> Result<Vec<(i64, i64)>, Invalid> {
     let extensions = message.extension_range.iter().map(|range| (range.start().into(), range.end().into()));
     let ranges = message.reserved_range.iter().map(|range| (range.start().into(), range.end().into()));
     reserved(name, ranges, &message.reserved_name)?;
@@ -43,7 +43,7 @@ fn is_key_and_value(entry: &DescriptorProto) -> bool {
         && entry.nested_type.len() + entry.enum_type.len() + entry.extension.len() + entry.extension_range.len() == 0
 }
 
-pub fn enumeration(name: &str, declared: &EnumDescriptorProto) -> Result<(), Invalid> {
+pub(crate) fn enumeration(name: &str, declared: &EnumDescriptorProto) -> Result<(), Invalid> {
     if declared.value.is_empty() {
         return violation(name, "an enum needs a constant");
     }
@@ -51,7 +51,7 @@ pub fn enumeration(name: &str, declared: &EnumDescriptorProto) -> Result<(), Inv
     reserved(name, ranges, &declared.reserved_name)
 }
 
-pub fn extension(name: &str, field: &FieldDescriptorProto, extended: &Message) -> Result<(), Invalid> {
+pub(super) fn extension(name: &str, field: &FieldDescriptorProto, extended: &Message) -> Result<(), Invalid> {
     if !covers(&extended.extension_ranges, field.number()) {
         return violation(name, &format!("`{}` has no extension range with {}", extended.name, field.number()));
     }
@@ -59,7 +59,7 @@ pub fn extension(name: &str, field: &FieldDescriptorProto, extended: &Message) -
 }
 
 /// Checks a field, and makes its default canonical.
-pub fn field(place: &str, field: &mut FieldDescriptorProto, constants: Option<&Enum>) -> Result<(), Invalid> {
+pub(super) fn field(place: &str, field: &mut FieldDescriptorProto, constants: Option<&Enum>) -> Result<(), Invalid> {
     if !(1..=NUMBER_MAX).contains(&field.number()) {
         return violation(place, &format!("its number {} is not within 1 to {NUMBER_MAX}", field.number()));
     }

@@ -7,7 +7,7 @@ use super::tokens::{is_number, tokens};
 
 /// The default has a `syntax` line, and one `reserved` statement for each value.
 #[derive(Debug, Default)]
-pub struct Spelling {
+pub(super) struct Spelling {
     /// Whether the `syntax` line of a proto2 file is left out.
     pub omits_syntax: bool,
     /// The `reserved` statements, by the full name of their message or enum.
@@ -16,14 +16,14 @@ pub struct Spelling {
 
 /// A `reserved` statement, with the number of its values.
 #[derive(Clone, Copy, Debug)]
-pub enum Reserved {
+pub(super) enum Reserved {
     Ranges(usize),
     Names(usize),
 }
 
 impl Spelling {
     /// Precondition: `text` is a valid schema, which bounds the length of its names.
-    pub fn of(text: &str, package: &str) -> Spelling {
+    pub(super) fn of(text: &str, package: &str) -> Spelling {
         let text = text.trim_start_matches('\u{feff}');
         let mut spelling = Spelling { omits_syntax: tokens(text).next() != Some("syntax"), ..Spelling::default() };
         // `None` stands for braces that cannot hold a message, such as those of an option's value.

@@ -6,7 +6,7 @@ use super::tokens::{is_identifier, is_number, tokens};
 use super::{DECLARATIONS_MAX, EDITIONS, NAME_BYTES_MAX, dialect};
 use crate::{Invalid, TEXT_BYTES_MAX};
 
-pub fn parse(text: &str) -> Result<FileDescriptorProto, Invalid> {
+pub(super) fn parse(text: &str) -> Result<FileDescriptorProto, Invalid> {
     let text = text.trim_start_matches('\u{feff}');
     if tokens(text).next() == Some("edition") {
         return Err(Invalid(EDITIONS.into()));
@@ -54,7 +54,7 @@ fn is_of_range(token: &&str) -> bool {
     matches!(*token, "," | "to" | "max" | "-" | "+") || is_number(token)
 }
 
-pub fn check_size(bytes: usize) -> Result<(), Invalid> {
+pub(super) fn check_size(bytes: usize) -> Result<(), Invalid> {
     if bytes > TEXT_BYTES_MAX {
         return Err(Invalid(format!("the schema has more than {TEXT_BYTES_MAX} bytes")));
     }
@@ -63,7 +63,7 @@ pub fn check_size(bytes: usize) -> Result<(), Invalid> {
 
 /// Rejects text for which the parser's memory use would not be linear. The parser copies the name after `extend` for
 /// each field, and the options after `extensions` for each range.
-pub fn check_limits(text: &str) -> Result<(), Invalid> {
+pub(crate) fn check_limits(text: &str) -> Result<(), Invalid> {
     check_size(text.len())?;
     if declarations(text) > DECLARATIONS_MAX {
         return Err(Invalid(format!("the schema has more than {DECLARATIONS_MAX} declarations")));
@@ -95,7 +95,7 @@ pub fn check_limits(text: &str) -> Result<(), Invalid> {
 
 /// Estimates the peak memory of parsing, linking and printing a text. A declaration has its full name, and a number in
 /// an option may be expanded to 300 digits.
-pub fn memory_bytes(text: &str) -> usize {
+pub(super) fn memory_bytes(text: &str) -> usize {
     let weight = |token: &str| match token {
         ";" | "," | "{" => 1536,
         _ if is_number(token) && token.contains(['e', 'E']) => 1536,
@@ -105,7 +105,7 @@ pub fn memory_bytes(text: &str) -> usize {
 }
 
 /// Returns an upper bound for the number of declarations.
-pub fn declarations(text: &str) -> usize {
+pub(super) fn declarations(text: &str) -> usize {
     tokens(text).filter(|token| matches!(*token, ";" | "," | "{")).count()
 }
 

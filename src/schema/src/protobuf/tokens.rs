@@ -4,7 +4,7 @@
 use std::fmt::Write;
 
 /// Returns the tokens without comments. A string keeps its quotes, and a dotted name comes in parts.
-pub fn tokens(mut text: &str) -> impl Iterator<Item = &str> {
+pub(super) fn tokens(mut text: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
         loop {
             text = text.trim_start();
@@ -47,26 +47,26 @@ fn is_of_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_'
 }
 
-pub fn is_identifier(text: &str) -> bool {
+pub(super) fn is_identifier(text: &str) -> bool {
     text.bytes().next().is_some_and(|first| !first.is_ascii_digit()) && text.bytes().all(is_of_word)
 }
 
-pub fn is_number(token: &str) -> bool {
+pub(super) fn is_number(token: &str) -> bool {
     token.starts_with(|first: char| first.is_ascii_digit())
 }
 
-pub fn is_dotted_name(text: &str) -> bool {
+pub(crate) fn is_dotted_name(text: &str) -> bool {
     text.split('.').all(is_identifier)
 }
 
 /// Returns whether `text` is a valid part of a package name. Unlike protoc, Confluent's parser and Java's runtime
 /// accept `-` and a leading digit.
-pub fn is_package_part(text: &str) -> bool {
+pub(crate) fn is_package_part(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| is_of_word(byte) || byte == b'-')
 }
 
 /// Returns a string literal in which valid UTF-8 is not escaped.
-pub fn quoted(bytes: &[u8]) -> String {
+pub(super) fn quoted(bytes: &[u8]) -> String {
     let mut text = String::from('"');
     for chunk in bytes.utf8_chunks() {
         for letter in chunk.valid().chars() {
@@ -81,7 +81,7 @@ pub fn quoted(bytes: &[u8]) -> String {
 }
 
 /// Applies C's escapes, as a descriptor does to the default of a `bytes` field.
-pub fn escaped(bytes: &[u8]) -> String {
+pub(super) fn escaped(bytes: &[u8]) -> String {
     let mut text = String::new();
     for &byte in bytes {
         _ = match byte {
@@ -92,7 +92,7 @@ pub fn escaped(bytes: &[u8]) -> String {
     text
 }
 
-pub fn unescaped(text: &str) -> Option<Vec<u8>> {
+pub(super) fn unescaped(text: &str) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     let mut rest = text;
     while let Some((plain, escape)) = rest.split_once('\\') {

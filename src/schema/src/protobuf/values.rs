@@ -8,14 +8,14 @@ use crate::memory::Memory;
 use crate::{Invalid, Work, zigzag};
 
 /// The values by field number. A singular field has one value, except that a message has the parts to be merged.
-pub type Values<'a> = BTreeMap<i32, Vec<Raw<'a>>>;
+pub(super) type Values<'a> = BTreeMap<i32, Vec<Raw<'a>>>;
 
 /// The memory of a value in a growing list, and of a field's entry with its shortest list.
 const VALUE_BYTES: usize = 2 * size_of::<Raw<'_>>();
 const FIELD_BYTES: usize = 4 * VALUE_BYTES;
 
 /// Parses a message's fields. Unknown fields and fields with the wrong wire type are skipped.
-pub fn read<'a>(
+pub(super) fn read<'a>(
     message: &Message,
     parts: &[Raw<'a>],
     work: &mut Work,
@@ -57,7 +57,7 @@ pub fn read<'a>(
     Ok(values)
 }
 
-pub fn wire_type(field: &Field) -> u64 {
+pub(crate) fn wire_type(field: &Field) -> u64 {
     match field.kind {
         Type::Double | Type::Fixed64 | Type::Sfixed64 => wire::FIXED64,
         Type::Float | Type::Fixed32 | Type::Sfixed32 => wire::FIXED32,
@@ -68,7 +68,7 @@ pub fn wire_type(field: &Field) -> u64 {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub enum Scalar<'a> {
+pub(super) enum Scalar<'a> {
     Integer(i128),
     Bool(bool),
     Float(f32),
@@ -77,7 +77,7 @@ pub enum Scalar<'a> {
 }
 
 /// Interprets a raw value. A missing one is the type's zero.
-pub fn scalar<'a>(kind: Type, raw: Option<&Raw<'a>>) -> Scalar<'a> {
+pub(super) fn scalar<'a>(kind: Type, raw: Option<&Raw<'a>>) -> Scalar<'a> {
     let (bits, bytes): (u64, &[u8]) = match raw.copied() {
         Some(Raw::Varint(bits) | Raw::Fixed64(bits)) => (bits, &[]),
         Some(Raw::Fixed32(bits)) => (bits.into(), &[]),
@@ -99,7 +99,7 @@ pub fn scalar<'a>(kind: Type, raw: Option<&Raw<'a>>) -> Scalar<'a> {
 }
 
 impl Scalar<'_> {
-    pub fn is_zero(self) -> bool {
+    pub(super) fn is_zero(self) -> bool {
         match self {
             Scalar::Integer(number) => number == 0,
             Scalar::Bool(truth) => !truth,

@@ -5,7 +5,7 @@ use prost::encoding::{decode_varint, encode_varint};
 use crate::{DEPTH_MAX, Invalid};
 
 #[derive(Clone, Copy, Debug)]
-pub enum Raw<'a> {
+pub(super) enum Raw<'a> {
     Varint(u64),
     Fixed64(u64),
     Bytes(&'a [u8]),
@@ -13,15 +13,15 @@ pub enum Raw<'a> {
     Fixed32(u32),
 }
 
-pub const VARINT: u64 = 0;
-pub const FIXED64: u64 = 1;
-pub const BYTES: u64 = 2;
-pub const GROUP: u64 = 3;
+pub(crate) const VARINT: u64 = 0;
+pub(crate) const FIXED64: u64 = 1;
+pub(super) const BYTES: u64 = 2;
+pub(super) const GROUP: u64 = 3;
 const GROUP_END: u64 = 4;
-pub const FIXED32: u64 = 5;
+pub(crate) const FIXED32: u64 = 5;
 
 impl Raw<'_> {
-    pub fn wire_type(self) -> u64 {
+    pub(crate) fn wire_type(self) -> u64 {
         match self {
             Raw::Varint(_) => VARINT,
             Raw::Fixed64(_) => FIXED64,
@@ -33,7 +33,7 @@ impl Raw<'_> {
 }
 
 /// Takes the next field off `bytes`.
-pub fn field<'a>(bytes: &mut &'a [u8]) -> Result<(i32, Raw<'a>), Invalid> {
+pub(super) fn field<'a>(bytes: &mut &'a [u8]) -> Result<(i32, Raw<'a>), Invalid> {
     let (number, wire_type) = key(bytes)?;
     Ok((number, if wire_type == GROUP { group(bytes, number)? } else { value(bytes, wire_type)? }))
 }
@@ -65,7 +65,7 @@ fn group<'a>(bytes: &mut &'a [u8], number: i32) -> Result<Raw<'a>, Invalid> {
 }
 
 /// Takes a value without a key, which is not a group, off `bytes`.
-pub fn value<'a>(bytes: &mut &'a [u8], wire_type: u64) -> Result<Raw<'a>, Invalid> {
+pub(super) fn value<'a>(bytes: &mut &'a [u8], wire_type: u64) -> Result<Raw<'a>, Invalid> {
     let length = match wire_type {
         VARINT => return varint(bytes).map(Raw::Varint),
         FIXED64 => 8,
@@ -84,11 +84,11 @@ pub fn value<'a>(bytes: &mut &'a [u8], wire_type: u64) -> Result<Raw<'a>, Invali
     })
 }
 
-pub fn varint(bytes: &mut &[u8]) -> Result<u64, Invalid> {
+pub(super) fn varint(bytes: &mut &[u8]) -> Result<u64, Invalid> {
     decode_varint(bytes).map_err(|_| Invalid("a varint is truncated or too long".into()))
 }
 
-pub fn put(out: &mut Vec<u8>, number: i32, raw: Raw<'_>) {
+pub(super) fn put(out: &mut Vec<u8>, number: i32, raw: Raw<'_>) {
     encode_varint((number as u64) << 3 | raw.wire_type(), out);
     put_value(out, raw);
     if let Raw::Group(_) = raw {
@@ -96,7 +96,7 @@ pub fn put(out: &mut Vec<u8>, number: i32, raw: Raw<'_>) {
     }
 }
 
-pub fn put_value(out: &mut Vec<u8>, raw: Raw<'_>) {
+pub(crate) fn put_value(out: &mut Vec<u8>, raw: Raw<'_>) {
     match raw {
         Raw::Varint(number) => encode_varint(number, out),
         Raw::Fixed64(number) => out.extend(number.to_le_bytes()),

@@ -12,7 +12,7 @@ pub(crate) struct Mock {
 
 impl Mock {
     /// `respond` gets a request's head and body. It returns the status, which headers may follow, and the body.
-    pub fn new(
+    pub(crate) fn new(
         host: IpAddr,
         tls: Option<Arc<rustls::ServerConfig>>,
         mut respond: impl FnMut(&str) -> (&'static str, String) + Send + 'static,
@@ -39,7 +39,7 @@ impl Mock {
         Ok(mock)
     }
 
-    pub fn requests(&self) -> Vec<String> {
+    pub(crate) fn requests(&self) -> Vec<String> {
         self.requests.lock().clone()
     }
 }

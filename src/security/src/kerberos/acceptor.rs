@@ -31,7 +31,7 @@ const FALLBACK_KEYS_MAX: usize = 16;
 
 /// The service that accepts tickets, with its keys and its validation settings.
 #[derive(Clone, Copy, Debug)]
-pub struct Service<'a> {
+pub(crate) struct Service<'a> {
     pub name: &'a Principal,
     pub keytab: &'a Keytab,
     pub skew: Duration,
@@ -42,7 +42,7 @@ pub struct Service<'a> {
 
 /// The server-side state of one authentication exchange.
 #[derive(Debug, Default)]
-pub struct Acceptor(State);
+pub(crate) struct Acceptor(State);
 
 #[derive(Debug, Default)]
 enum State {
@@ -54,14 +54,14 @@ enum State {
 }
 
 #[derive(Debug)]
-pub enum Step {
+pub(crate) enum Step {
     Challenge(Vec<u8>),
     /// The client is authenticated. The final response to it is empty.
     Done(Principal),
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub struct Rejection {
+pub(crate) struct Rejection {
     /// The reason, which is logged but not sent to the client.
     pub why: String,
     /// Whether the client is not at fault, and should try again. A replay and a ticket that is not yet valid are not
@@ -85,7 +85,7 @@ impl Rejection {
 
 impl Acceptor {
     /// Processes the client's next token. After `Done` or an error, every token is rejected.
-    pub fn step(
+    pub(crate) fn step(
         &mut self,
         token: &[u8],
         service: &Service,

@@ -12,7 +12,7 @@ use std::time::Duration;
 const ITEMS_MAX: usize = 256;
 
 /// A type with an encoding in DER.
-pub trait Asn1: Sized {
+pub(crate) trait Asn1: Sized {
     fn read(element: AnyRef) -> Option<Self>;
 
     fn encode(&self) -> Vec<u8>;
@@ -34,7 +34,7 @@ macro_rules! sequence {
     ) => {
         $(#[$attribute])*
         #[derive(Clone)]
-        pub struct $name {
+        pub(crate) struct $name {
             $($(#[$field_attribute])* pub $field: $type,)*
         }
 
@@ -61,10 +61,10 @@ pub(super) use sequence;
 
 /// The elements of a SEQUENCE, by their tags. No message has a tag above 12.
 #[derive(Debug)]
-pub struct Fields<'a>([Option<AnyRef<'a>>; 13]);
+pub(crate) struct Fields<'a>([Option<AnyRef<'a>>; 13]);
 
 impl<'a> Fields<'a> {
-    pub fn read(mut element: AnyRef<'a>, applications: &[u32]) -> Option<Fields<'a>> {
+    pub(crate) fn read(mut element: AnyRef<'a>, applications: &[u32]) -> Option<Fields<'a>> {
         if !applications.is_empty() {
             applications.iter().find(|number| element.tag() == application(**number))?;
             element = AnyRef::from_der(element.value()).ok()?;
@@ -85,12 +85,12 @@ impl<'a> Fields<'a> {
         Some(fields)
     }
 
-    pub fn get<T: Field>(&self, tag: usize) -> Option<T> {
+    pub(crate) fn get<T: Field>(&self, tag: usize) -> Option<T> {
         T::read_field(self.0[tag])
     }
 }
 
-pub fn write_fields(applications: &[u32], mut fields: Vec<(u32, Option<Vec<u8>>)>) -> Vec<u8> {
+pub(crate) fn write_fields(applications: &[u32], mut fields: Vec<(u32, Option<Vec<u8>>)>) -> Vec<u8> {
     fields.sort_by_key(|(tag, _)| *tag);
     let present = fields.into_iter().filter_map(|(tag, value)| Some(write(context(tag), &value?)));
     let sequence = write(Tag::Sequence, &present.collect::<Vec<_>>().concat());
@@ -101,7 +101,7 @@ pub fn write_fields(applications: &[u32], mut fields: Vec<(u32, Option<Vec<u8>>)
 }
 
 /// A field of a SEQUENCE. An `Option` is OPTIONAL.
-pub trait Field: Sized {
+pub(crate) trait Field: Sized {
     fn read_field(element: Option<AnyRef>) -> Option<Self>;
 
     fn write_field(&self) -> Option<Vec<u8>>;
@@ -194,15 +194,15 @@ impl Asn1 for i32 {
 
 /// KerberosTime: seconds since 1970.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Time(pub i64);
+pub(crate) struct Time(pub i64);
 
 impl Time {
     /// Splits a timestamp into seconds and the remaining microseconds.
-    pub fn from_micros(micros: i64) -> (Time, u32) {
+    pub(crate) fn from_micros(micros: i64) -> (Time, u32) {
         (Time(micros.div_euclid(1_000_000)), micros.rem_euclid(1_000_000) as u32)
     }
 
-    pub fn ms(self) -> i64 {
+    pub(crate) fn ms(self) -> i64 {
         self.0.saturating_mul(1000)
     }
 }
@@ -222,14 +222,14 @@ impl Asn1 for Time {
 
 /// KerberosFlags. The RFC's bit 0 is the highest, as in a credential cache.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Flags(pub u32);
+pub(crate) struct Flags(pub u32);
 
 impl Flags {
-    pub const fn bit(number: u32) -> Flags {
+    pub(crate) const fn bit(number: u32) -> Flags {
         Flags(1 << (31 - number))
     }
 
-    pub fn has(self, flag: Flags) -> bool {
+    pub(crate) fn has(self, flag: Flags) -> bool {
         self.0 & flag.0 != 0
     }
 }
@@ -253,7 +253,7 @@ impl Asn1 for Flags {
     }
 }
 
-pub fn application(number: u32) -> Tag {
+pub(crate) fn application(number: u32) -> Tag {
     Tag::Application { constructed: true, number: TagNumber(number) }
 }
 
@@ -261,11 +261,11 @@ fn context(number: u32) -> Tag {
     Tag::ContextSpecific { constructed: true, number: TagNumber(number) }
 }
 
-pub fn content(element: AnyRef<'_>, tag: Tag) -> Option<&[u8]> {
+pub(crate) fn content(element: AnyRef<'_>, tag: Tag) -> Option<&[u8]> {
     (element.tag() == tag).then(|| element.value())
 }
 
-pub fn write(tag: Tag, content: &[u8]) -> Vec<u8> {
+pub(crate) fn write(tag: Tag, content: &[u8]) -> Vec<u8> {
     to_der(&AnyRef::new(tag, content).expect("frames and files are far smaller than the largest length"))
 }
 

@@ -24,7 +24,7 @@ const TYPES: [(i32, &[&str]); 4] = [
 
 /// The Kerberos configuration of this process.
 #[derive(Clone, Default)]
-pub struct Config {
+pub(crate) struct Config {
     profile: Profile,
     /// The realm and the KDCs from the Java system properties.
     named: Option<(String, Vec<String>)>,
@@ -35,7 +35,7 @@ opaque!(Config);
 
 impl Config {
     /// Reads the file of `-Djava.security.krb5.conf`, or else those of `KRB5_CONFIG`, or else the system's.
-    pub fn find(java: &JavaOptions) -> Result<Config> {
+    pub(crate) fn find(java: &JavaOptions) -> Result<Config> {
         let named = match (java.get(REALM_OPTION), java.get(KDC_OPTION)) {
             (Some(realm), Some(kdcs)) => Some((realm.to_owned(), kdcs_of_option(kdcs))),
             (None, None) => None,
@@ -61,23 +61,23 @@ impl Config {
     }
 
     /// Parses the contents of a `krb5.conf` file.
-    pub fn parse(text: &str) -> Result<Config> {
+    pub(crate) fn parse(text: &str) -> Result<Config> {
         let mut config = Config { source: "krb5.conf".into(), ..Config::default() };
         config.profile.add(&config.source, text)?;
         Ok(config)
     }
 
     /// Returns the paths that were searched, for error messages about a missing setting.
-    pub fn source(&self) -> &str {
+    pub(crate) fn source(&self) -> &str {
         &self.source
     }
 
-    pub fn default_realm(&self) -> Option<&str> {
+    pub(crate) fn default_realm(&self) -> Option<&str> {
         self.named.as_ref().map(|(realm, _)| realm.as_str()).or_else(|| self.text("default_realm"))
     }
 
     /// Returns a realm's KDCs as configured: `host`, `host:port` or `[address]:port`, with an optional scheme.
-    pub fn kdcs(&self, realm: &str) -> Vec<String> {
+    pub(crate) fn kdcs(&self, realm: &str) -> Vec<String> {
         let listed = self.words(&["realms", realm, "kdc"]);
         match &self.named {
             Some((named, kdcs)) if listed.is_empty() || named.eq_ignore_ascii_case(realm) => kdcs.clone(),
@@ -87,7 +87,7 @@ impl Config {
 
     /// Looks up a host in `[domain_realm]`: first the host itself, then each of its domains with and without the
     /// leading dot.
-    pub fn realm_of_host(&self, host: &str) -> Option<&str> {
+    pub(crate) fn realm_of_host(&self, host: &str) -> Option<&str> {
         let host = host.to_lowercase();
         let domains = host.match_indices('.').flat_map(|(at, _)| [&host[at..], &host[at + 1..]]);
         let mut names = std::iter::once(host.as_str()).chain(domains);
@@ -96,7 +96,7 @@ impl Config {
 
     /// Returns the intermediate realms from `[capaths]`, in order from the client's realm to the service's. The list is
     /// empty for a direct trust. Returns `None` if no path is configured.
-    pub fn realms_between(&self, client: &str, service: &str) -> Option<Vec<String>> {
+    pub(crate) fn realms_between(&self, client: &str, service: &str) -> Option<Vec<String>> {
         self.profile.all(&["capaths", client, service]).first()?;
         let mut between: Vec<&str> = Vec::new();
         loop {
@@ -114,39 +114,39 @@ impl Config {
     }
 
     /// `clockskew`.
-    pub fn clock_skew(&self) -> Result<Duration> {
+    pub(crate) fn clock_skew(&self) -> Result<Duration> {
         Ok(self.duration("clockskew")?.unwrap_or(Duration::from_secs(300)))
     }
 
     /// `ticket_lifetime`. Without it the KDC decides.
-    pub fn ticket_lifetime(&self) -> Result<Option<Duration>> {
+    pub(crate) fn ticket_lifetime(&self) -> Result<Option<Duration>> {
         self.duration("ticket_lifetime")
     }
 
     /// `permitted_enctypes`: the numbers of the types that tickets and keys may have. There is at least one.
-    pub fn permitted_types(&self) -> Result<Vec<i32>> {
+    pub(crate) fn permitted_types(&self) -> Result<Vec<i32>> {
         self.types("permitted_enctypes")
     }
 
     /// `default_tkt_enctypes`: the encryption types of an AS request, in order of preference. There is at least one.
-    pub fn as_types(&self) -> Result<Vec<i32>> {
+    pub(crate) fn as_types(&self) -> Result<Vec<i32>> {
         self.types("default_tkt_enctypes")
     }
 
     /// `default_tgs_enctypes`: the encryption types of a TGS request, in order of preference. There is at least one.
-    pub fn tgs_types(&self) -> Result<Vec<i32>> {
+    pub(crate) fn tgs_types(&self) -> Result<Vec<i32>> {
         self.types("default_tgs_enctypes")
     }
 
     /// `udp_preference_limit`: a longer request is sent over TCP.
-    pub fn udp_bytes_max(&self, realm: &str) -> Result<usize> {
+    pub(crate) fn udp_bytes_max(&self, realm: &str) -> Result<usize> {
         let set =
             parsed(self.of_realm(realm, "udp_preference_limit"), "it must be a number", |text| text.parse().ok())?;
         Ok(set.unwrap_or(1465_usize).min(32_700))
     }
 
     /// `kdc_timeout`, for one try at one KDC. Java reads a bare number as milliseconds.
-    pub fn kdc_timeout(&self, realm: &str) -> Result<Duration> {
+    pub(crate) fn kdc_timeout(&self, realm: &str) -> Result<Duration> {
         let read = |text: &str| match text.parse::<u32>() {
             Ok(ms) => Some(Duration::from_millis(ms.into())),
             Err(_) => duration(text),
@@ -156,29 +156,29 @@ impl Config {
     }
 
     /// `max_retries`: the total number of attempts for each KDC.
-    pub fn kdc_tries(&self, realm: &str) -> Result<u32> {
+    pub(crate) fn kdc_tries(&self, realm: &str) -> Result<u32> {
         let set = parsed(self.of_realm(realm, "max_retries"), "it must be a number", |text| text.parse().ok())?;
         Ok(set.filter(|tries: &u32| *tries > 0).unwrap_or(3))
     }
 
     /// `dns_lookup_kdc`.
-    pub fn looks_up_kdcs(&self) -> Result<bool> {
+    pub(crate) fn looks_up_kdcs(&self) -> Result<bool> {
         Ok(self.flag("dns_lookup_kdc")?.or(self.flag("dns_fallback")?).unwrap_or(true))
     }
 
     /// `dns_canonicalize_hostname`. As in Java, MIT's third value `fallback` means true.
-    pub fn canonicalizes_hosts(&self) -> bool {
+    pub(crate) fn canonicalizes_hosts(&self) -> bool {
         self.text("dns_canonicalize_hostname").and_then(flag) != Some(false)
     }
 
     /// Returns the unparsed value of `default_keytab_name`.
-    pub fn default_keytab_name(&self) -> Option<&str> {
+    pub(crate) fn default_keytab_name(&self) -> Option<&str> {
         self.text("default_keytab_name")
     }
 
     /// Returns the unparsed value of `default_ccache_name`, which may have a type prefix and placeholders such as
     /// `%{uid}`.
-    pub fn default_ccache_name(&self) -> Option<&str> {
+    pub(crate) fn default_ccache_name(&self) -> Option<&str> {
         self.text("default_ccache_name")
     }
 

@@ -13,10 +13,10 @@ use cts::{CbcCs3, Decrypt, Encrypt, KeyInit, KeyIvInit};
 const BLOCK: usize = 16;
 
 /// Random bytes, fresh for each message.
-pub type Confounder = [u8; BLOCK];
+pub(crate) type Confounder = [u8; BLOCK];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum EncryptionType {
+pub(crate) enum EncryptionType {
     Aes128Sha1 = 17,
     Aes256Sha1 = 18,
     Aes128Sha256 = 19,
@@ -26,17 +26,17 @@ use EncryptionType::{Aes128Sha1, Aes128Sha256, Aes256Sha1, Aes256Sha384};
 
 impl EncryptionType {
     /// The supported types, in the order in which Java and MIT prefer them.
-    pub const ALL: [EncryptionType; 4] = [Aes256Sha1, Aes128Sha1, Aes256Sha384, Aes128Sha256];
+    pub(crate) const ALL: [EncryptionType; 4] = [Aes256Sha1, Aes128Sha1, Aes256Sha384, Aes128Sha256];
 
-    pub fn from_number(number: i32) -> Option<EncryptionType> {
+    pub(crate) fn from_number(number: i32) -> Option<EncryptionType> {
         EncryptionType::ALL.into_iter().find(|etype| etype.number() == number)
     }
 
-    pub fn number(self) -> i32 {
+    pub(crate) fn number(self) -> i32 {
         self as i32
     }
 
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Aes128Sha1 => "aes128-cts-hmac-sha1-96",
             Aes256Sha1 => "aes256-cts-hmac-sha1-96",
@@ -46,7 +46,7 @@ impl EncryptionType {
     }
 
     /// The name of any type, also of one that is not supported.
-    pub fn name_of(number: i32) -> String {
+    pub(crate) fn name_of(number: i32) -> String {
         let name = match number {
             1 => "des-cbc-crc",
             2 => "des-cbc-md4",
@@ -64,7 +64,7 @@ impl EncryptionType {
         name.to_owned()
     }
 
-    pub fn checksum_type(self) -> i32 {
+    pub(crate) fn checksum_type(self) -> i32 {
         match self {
             Aes128Sha1 => 15,
             Aes256Sha1 => 16,
@@ -73,7 +73,7 @@ impl EncryptionType {
         }
     }
 
-    pub fn checksum_len(self) -> usize {
+    pub(crate) fn checksum_len(self) -> usize {
         match self {
             Aes128Sha1 | Aes256Sha1 => 12,
             Aes128Sha256 => 16,
@@ -106,7 +106,7 @@ impl EncryptionType {
 
 /// What a key is used for (RFC 4120, section 7.5.1, and RFC 4121, section 2). Each usage derives keys of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Usage {
+pub(crate) enum Usage {
     AsReqTimestamp = 1,
     Ticket = 2,
     AsRep = 3,
@@ -129,30 +129,30 @@ enum Purpose {
 
 /// A key whose length fits its type.
 #[derive(Clone)]
-pub struct Key {
+pub(crate) struct Key {
     etype: EncryptionType,
     bytes: Vec<u8>,
 }
 opaque!(Key);
 
 impl Key {
-    pub fn new(etype: EncryptionType, bytes: &[u8]) -> Option<Key> {
+    pub(crate) fn new(etype: EncryptionType, bytes: &[u8]) -> Option<Key> {
         (bytes.len() == etype.key_len()).then(|| Key { etype, bytes: bytes.to_vec() })
     }
 
-    pub fn from_random(etype: EncryptionType, random: [u8; 32]) -> Key {
+    pub(crate) fn from_random(etype: EncryptionType, random: [u8; 32]) -> Key {
         Key { etype, bytes: random[..etype.key_len()].to_vec() }
     }
 
-    pub fn etype(&self) -> EncryptionType {
+    pub(crate) fn etype(&self) -> EncryptionType {
         self.etype
     }
 
-    pub fn bytes(&self) -> &[u8] {
+    pub(crate) fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    pub fn encrypt(&self, usage: Usage, confounder: Confounder, plaintext: &[u8]) -> Vec<u8> {
+    pub(crate) fn encrypt(&self, usage: Usage, confounder: Confounder, plaintext: &[u8]) -> Vec<u8> {
         let plain = [&confounder, plaintext].concat();
         let mut cipher = plain.clone();
         aes_cts(Direction::Encrypt, &self.subkey(usage, Purpose::Encryption), &mut cipher);
@@ -161,7 +161,7 @@ impl Key {
     }
 
     /// Returns `None` if the key or the usage is wrong, or the ciphertext was modified.
-    pub fn decrypt(&self, usage: Usage, ciphertext: &[u8]) -> Option<Vec<u8>> {
+    pub(crate) fn decrypt(&self, usage: Usage, ciphertext: &[u8]) -> Option<Vec<u8>> {
         let cipher_len = ciphertext.len().checked_sub(self.etype.checksum_len()).filter(|len| *len >= BLOCK)?;
         let (cipher, mac) = ciphertext.split_at(cipher_len);
         let mut plain = cipher.to_vec();
@@ -169,7 +169,7 @@ impl Key {
         is_equal(mac, &self.integrity(usage, &plain, cipher)).then(|| plain.split_off(BLOCK))
     }
 
-    pub fn checksum(&self, usage: Usage, data: &[u8]) -> Vec<u8> {
+    pub(crate) fn checksum(&self, usage: Usage, data: &[u8]) -> Vec<u8> {
         self.mac(usage, Purpose::Checksum, &[data])
     }
 

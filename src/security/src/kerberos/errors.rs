@@ -5,25 +5,25 @@ use std::fmt;
 
 /// A Kerberos error code. It is displayed as in Java: `Clock skew too great (37)`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ErrorCode(pub i32);
+pub(crate) struct ErrorCode(pub i32);
 
 impl ErrorCode {
-    pub const S_PRINCIPAL_UNKNOWN: ErrorCode = ErrorCode(7);
-    pub const ETYPE_NOSUPP: ErrorCode = ErrorCode(14);
-    pub const PREAUTH_FAILED: ErrorCode = ErrorCode(24);
-    pub const PREAUTH_REQUIRED: ErrorCode = ErrorCode(25);
-    pub const SVC_UNAVAILABLE: ErrorCode = ErrorCode(29);
-    pub const BAD_INTEGRITY: ErrorCode = ErrorCode(31);
-    pub const TKT_EXPIRED: ErrorCode = ErrorCode(32);
-    pub const TKT_NYV: ErrorCode = ErrorCode(33);
-    pub const REPEAT: ErrorCode = ErrorCode(34);
-    pub const NOT_US: ErrorCode = ErrorCode(35);
-    pub const BADMATCH: ErrorCode = ErrorCode(36);
-    pub const SKEW: ErrorCode = ErrorCode(37);
-    pub const BADKEYVER: ErrorCode = ErrorCode(44);
-    pub const NOKEY: ErrorCode = ErrorCode(45);
-    pub const INAPP_CKSUM: ErrorCode = ErrorCode(50);
-    pub const RESPONSE_TOO_BIG: ErrorCode = ErrorCode(52);
+    pub(crate) const S_PRINCIPAL_UNKNOWN: ErrorCode = ErrorCode(7);
+    pub(crate) const ETYPE_NOSUPP: ErrorCode = ErrorCode(14);
+    pub(crate) const PREAUTH_FAILED: ErrorCode = ErrorCode(24);
+    pub(crate) const PREAUTH_REQUIRED: ErrorCode = ErrorCode(25);
+    pub(crate) const SVC_UNAVAILABLE: ErrorCode = ErrorCode(29);
+    pub(crate) const BAD_INTEGRITY: ErrorCode = ErrorCode(31);
+    pub(crate) const TKT_EXPIRED: ErrorCode = ErrorCode(32);
+    pub(crate) const TKT_NYV: ErrorCode = ErrorCode(33);
+    pub(crate) const REPEAT: ErrorCode = ErrorCode(34);
+    pub(crate) const NOT_US: ErrorCode = ErrorCode(35);
+    pub(crate) const BADMATCH: ErrorCode = ErrorCode(36);
+    pub(crate) const SKEW: ErrorCode = ErrorCode(37);
+    pub(crate) const BADKEYVER: ErrorCode = ErrorCode(44);
+    pub(crate) const NOKEY: ErrorCode = ErrorCode(45);
+    pub(crate) const INAPP_CKSUM: ErrorCode = ErrorCode(50);
+    pub(crate) const RESPONSE_TOO_BIG: ErrorCode = ErrorCode(52);
 
     fn text(self) -> &'static str {
         match self.0 {

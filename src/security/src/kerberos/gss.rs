@@ -14,47 +14,47 @@ const MECHANISM: [u8; 11] = [6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x12, 1, 2, 2];
 
 /// The kind of message in a context establishment token.
 #[derive(Clone, Copy, Debug)]
-pub enum TokenId {
+pub(crate) enum TokenId {
     ApReq = 1,
     ApRep = 2,
     KrbError = 3,
 }
 
-pub fn frame(id: TokenId, message: &impl Asn1) -> Vec<u8> {
+pub(crate) fn frame(id: TokenId, message: &impl Asn1) -> Vec<u8> {
     asn1::write(asn1::application(0), &[&MECHANISM[..], &[id as u8, 0], &message.encode()].concat())
 }
 
 /// Decodes the message in a token. Returns `None` if the token is malformed, or is of another mechanism or kind.
-pub fn unframe<T: Asn1>(id: TokenId, token: &[u8]) -> Option<T> {
+pub(crate) fn unframe<T: Asn1>(id: TokenId, token: &[u8]) -> Option<T> {
     let content = asn1::content(der::asn1::AnyRef::from_der(token).ok()?, asn1::application(0))?;
     T::decode(content.strip_prefix(&MECHANISM)?.strip_prefix(&[id as u8, 0])?)
 }
 
 /// The context flags that the initiator requests. They are sent in the authenticator's checksum field.
-pub const MUTUAL: u32 = 2;
-pub const REPLAY: u32 = 4;
-pub const SEQUENCE: u32 = 8;
-pub const INTEGRITY: u32 = 32;
+pub(crate) const MUTUAL: u32 = 2;
+pub(crate) const REPLAY: u32 = 4;
+pub(crate) const SEQUENCE: u32 = 8;
+pub(crate) const INTEGRITY: u32 = 32;
 
 const CHECKSUM_TYPE: i32 = 0x8003;
 const BINDINGS_LEN: [u8; 4] = 16_u32.to_le_bytes();
 
-pub fn checksum(flags: u32) -> Checksum {
+pub(crate) fn checksum(flags: u32) -> Checksum {
     Checksum { cksumtype: CHECKSUM_TYPE, checksum: [&BINDINGS_LEN[..], &[0; 16], &flags.to_le_bytes()].concat() }
 }
 
 /// Returns the context flags in a GSS checksum. Channel bindings and what follows the flags are ignored.
-pub fn flags(checksum: &Checksum) -> Option<u32> {
+pub(crate) fn flags(checksum: &Checksum) -> Option<u32> {
     let flags = checksum.checksum.strip_prefix(&BINDINGS_LEN)?.get(16..)?.first_chunk()?;
     (checksum.cksumtype == CHECKSUM_TYPE).then_some(u32::from_le_bytes(*flags))
 }
 
 /// The "no security layer" bit, with a buffer size of 0 (RFC 4752, section 3.1). Both sides send it in a Wrap token.
-pub const NO_SECURITY_LAYER: [u8; 4] = [1, 0, 0, 0];
+pub(crate) const NO_SECURITY_LAYER: [u8; 4] = [1, 0, 0, 0];
 
 /// Whether the peer's unwrapped message allows "no security layer". An authorization id may follow, which Kafka
 /// ignores.
-pub fn allows_no_security_layer(message: &[u8]) -> bool {
+pub(crate) fn allows_no_security_layer(message: &[u8]) -> bool {
     message.len() >= NO_SECURITY_LAYER.len() && message[0] & NO_SECURITY_LAYER[0] != 0
 }
 
@@ -64,14 +64,14 @@ const SEALED: u8 = 2;
 const ACCEPTOR_SUBKEY: u8 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Side {
+pub(crate) enum Side {
     Initiator,
     Acceptor,
 }
 
 /// One side of an established context.
 #[derive(Clone, Debug)]
-pub struct Context {
+pub(crate) struct Context {
     pub side: Side,
     /// The acceptor's subkey, or else the initiator's, or else the ticket's session key.
     pub key: Key,
@@ -83,7 +83,7 @@ pub struct Context {
 
 impl Context {
     /// Builds a Wrap token with integrity protection but no encryption.
-    pub fn wrap(&self, message: &[u8]) -> Vec<u8> {
+    pub(crate) fn wrap(&self, message: &[u8]) -> Vec<u8> {
         let (usage, mut flags) = match self.side {
             Side::Initiator => (Usage::InitiatorSeal, 0),
             Side::Acceptor => (Usage::AcceptorSeal, SENT_BY_ACCEPTOR),
@@ -99,7 +99,7 @@ impl Context {
     }
 
     /// Verifies or decrypts the peer's Wrap token, and returns its message.
-    pub fn unwrap(&self, token: &[u8]) -> Result<Vec<u8>, &'static str> {
+    pub(crate) fn unwrap(&self, token: &[u8]) -> Result<Vec<u8>, &'static str> {
         let (usage, direction) = match self.side {
             Side::Initiator => (Usage::AcceptorSeal, SENT_BY_ACCEPTOR),
             Side::Acceptor => (Usage::InitiatorSeal, 0),

@@ -6,12 +6,12 @@ use super::name::Principal;
 use std::cmp::Reverse;
 
 #[derive(Clone, Debug, Default)]
-pub struct Keytab {
+pub(crate) struct Keytab {
     pub entries: Vec<Entry>,
 }
 
 #[derive(Clone, Debug)]
-pub struct Entry {
+pub(crate) struct Entry {
     pub principal: Principal,
     pub kvno: u32,
     pub etype: i32,
@@ -21,7 +21,7 @@ pub struct Entry {
 
 /// Why a keytab cannot be used. The message continues the sentence "the keytab PATH …".
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum KeytabError {
+pub(crate) enum KeytabError {
     /// Reading the file failed with this I/O error.
     #[error("cannot be read: {0}")]
     Unreadable(String),
@@ -39,7 +39,7 @@ pub enum KeytabError {
 
 impl Keytab {
     /// Parses a keytab. Errors never contain data from the file.
-    pub fn parse(bytes: &[u8]) -> Result<Keytab, &'static str> {
+    pub(crate) fn parse(bytes: &[u8]) -> Result<Keytab, &'static str> {
         let mut file = Cursor::<2>(bytes.strip_prefix(&[5, 2]).ok_or("it is not a keytab of the format 0x0502")?);
         let mut entries = Vec::new();
         // MIT's tools write a record before its length, so a length of 0 ends the file.
@@ -55,7 +55,7 @@ impl Keytab {
 
     /// Returns the entries of a principal, highest key version first. Within a version, later entries of the file come
     /// first, because tools append new keys. As in Java, the name is matched case-insensitively.
-    pub fn entries_of(&self, principal: &Principal) -> Vec<&Entry> {
+    pub(crate) fn entries_of(&self, principal: &Principal) -> Vec<&Entry> {
         let is_same = |other: &Principal| {
             let mut pairs = other.components.iter().zip(&principal.components);
             other.realm.eq_ignore_ascii_case(&principal.realm)
@@ -68,7 +68,7 @@ impl Keytab {
     }
 
     /// Fails unless the principal has a key of a supported type.
-    pub fn require(&self, principal: &Principal) -> Result<(), KeytabError> {
+    pub(crate) fn require(&self, principal: &Principal) -> Result<(), KeytabError> {
         let entries = self.entries_of(principal);
         if entries.iter().any(|entry| entry.key.is_some()) {
             return Ok(());
@@ -103,7 +103,7 @@ impl Cursor<'_, 2> {
 
 /// The bytes of a keytab with these principals, versions, types and keys.
 #[cfg(test)]
-pub fn file(entries: &[(&Principal, u32, i32, &[u8])]) -> Vec<u8> {
+pub(crate) fn file(entries: &[(&Principal, u32, i32, &[u8])]) -> Vec<u8> {
     let counted = |bytes: &[u8]| [&(bytes.len() as u16).to_be_bytes(), bytes].concat();
     let mut file = vec![5, 2];
     for (principal, kvno, etype, key) in entries {

@@ -6,21 +6,21 @@ use super::crypto::{Confounder, EncryptionType, Key, Usage};
 use super::name::Principal;
 
 /// Flags of a ticket. KDC-REQ asks for them with the same bits.
-pub const INVALID: Flags = Flags::bit(7);
-pub const RENEWABLE: Flags = Flags::bit(8);
+pub(crate) const INVALID: Flags = Flags::bit(7);
+pub(crate) const RENEWABLE: Flags = Flags::bit(8);
 /// Options of KDC-REQ.
-pub const CANONICALIZE: Flags = Flags::bit(15);
-pub const RENEW: Flags = Flags::bit(30);
+pub(crate) const CANONICALIZE: Flags = Flags::bit(15);
+pub(crate) const RENEW: Flags = Flags::bit(30);
 /// An option of AP-REQ.
-pub const MUTUAL_REQUIRED: Flags = Flags::bit(2);
+pub(crate) const MUTUAL_REQUIRED: Flags = Flags::bit(2);
 
-pub const NT_PRINCIPAL: i32 = 1;
-pub const NT_SRV_INST: i32 = 2;
-pub const NT_SRV_HST: i32 = 3;
+pub(crate) const NT_PRINCIPAL: i32 = 1;
+pub(crate) const NT_SRV_INST: i32 = 2;
+pub(crate) const NT_SRV_HST: i32 = 3;
 
-pub const PA_TGS_REQ: i32 = 1;
-pub const PA_ENC_TIMESTAMP: i32 = 2;
-pub const PA_ETYPE_INFO2: i32 = 19;
+pub(crate) const PA_TGS_REQ: i32 = 1;
+pub(crate) const PA_ENC_TIMESTAMP: i32 = 2;
+pub(crate) const PA_ETYPE_INFO2: i32 = 19;
 
 sequence! {
     /// A principal's name without its realm. The name type is only a hint; the components identify the principal.
@@ -32,7 +32,7 @@ sequence! {
 }
 
 impl PrincipalName {
-    pub fn in_realm(&self, realm: &str) -> Principal {
+    pub(crate) fn in_realm(&self, realm: &str) -> Principal {
         Principal { components: self.name_string.clone(), realm: realm.to_owned() }
     }
 }
@@ -49,13 +49,13 @@ sequence! {
 }
 
 impl EncryptedData {
-    pub fn seal(key: &Key, usage: Usage, confounder: Confounder, message: &impl Asn1) -> EncryptedData {
+    pub(crate) fn seal(key: &Key, usage: Usage, confounder: Confounder, message: &impl Asn1) -> EncryptedData {
         let cipher = key.encrypt(usage, confounder, &message.encode());
         EncryptedData { etype: key.etype().number(), kvno: None, cipher }
     }
 
     /// Decrypts and decodes the data. Returns `None` if the key is wrong, or the data was modified or is not a `T`.
-    pub fn open<T: Asn1>(&self, key: &Key, usage: Usage) -> Option<T> {
+    pub(crate) fn open<T: Asn1>(&self, key: &Key, usage: Usage) -> Option<T> {
         if self.etype != key.etype().number() {
             return None;
         }
@@ -74,7 +74,7 @@ opaque!(EncryptionKey);
 
 impl EncryptionKey {
     /// Converts the key. Returns `None` if its type is unsupported or its length is wrong.
-    pub fn key(&self) -> Option<Key> {
+    pub(crate) fn key(&self) -> Option<Key> {
         Key::new(EncryptionType::from_number(self.keytype)?, &self.keyvalue)
     }
 }
@@ -95,7 +95,7 @@ sequence! {
 opaque!(Checksum);
 
 impl Checksum {
-    pub fn keyed(key: &Key, usage: Usage, data: &[u8]) -> Checksum {
+    pub(crate) fn keyed(key: &Key, usage: Usage, data: &[u8]) -> Checksum {
         Checksum { cksumtype: key.etype().checksum_type(), checksum: key.checksum(usage, data) }
     }
 }

@@ -9,7 +9,7 @@ use super::name::Principal;
 
 /// A login as Java makes it: with a subkey, and without mutual authentication. Tests change its fields.
 #[derive(Clone, Debug)]
-pub struct Mint {
+pub(crate) struct Mint {
     pub service: Principal,
     pub service_key: Key,
     pub kvno: u32,
@@ -20,7 +20,7 @@ pub struct Mint {
 
 impl Mint {
     /// Both names must include a realm. The ticket is valid for an hour.
-    pub fn new(client: &str, service: &str, etype: EncryptionType, now_ms: i64) -> Mint {
+    pub(crate) fn new(client: &str, service: &str, etype: EncryptionType, now_ms: i64) -> Mint {
         let client = Principal::parse(client, None).unwrap();
         let cname = name(&client);
         let (now, cusec) = Time::from_micros(now_ms * 1000);
@@ -52,11 +52,11 @@ impl Mint {
     }
 
     /// The bytes of a keytab with the service's key.
-    pub fn keytab(&self) -> Vec<u8> {
+    pub(crate) fn keytab(&self) -> Vec<u8> {
         keytab::file(&[(&self.service, self.kvno, self.service_key.etype().number(), self.service_key.bytes())])
     }
 
-    pub fn request(&self) -> ApReq {
+    pub(crate) fn request(&self) -> ApReq {
         let sealed = EncryptedData::seal(&self.service_key, Usage::Ticket, [4; 16], &self.ticket);
         ApReq {
             ap_options: Flags::default(),
@@ -75,16 +75,16 @@ impl Mint {
     }
 
     /// The client's first token. It is the same each time, so a second login with it is a replay.
-    pub fn first_token(&self) -> Vec<u8> {
+    pub(crate) fn first_token(&self) -> Vec<u8> {
         gss::frame(TokenId::ApReq, &self.request())
     }
 
     /// The client's response to the offer of a security layer.
-    pub fn last_token(&self) -> Vec<u8> {
+    pub(crate) fn last_token(&self) -> Vec<u8> {
         self.context().wrap(&gss::NO_SECURITY_LAYER)
     }
 
-    pub fn context(&self) -> Context {
+    pub(crate) fn context(&self) -> Context {
         let subkey = self.authenticator.subkey.as_ref().and_then(|subkey| subkey.key());
         let sequence = self.authenticator.seq_number.unwrap_or(0);
         Context {

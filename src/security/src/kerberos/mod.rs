@@ -7,7 +7,7 @@
 
 pub(crate) mod acceptor;
 pub(crate) mod asn1;
-pub mod config;
+pub(crate) mod config;
 pub(crate) mod crypto;
 mod cursor;
 pub(crate) mod errors;
@@ -17,8 +17,8 @@ pub(crate) mod keytab;
 pub(crate) mod messages;
 #[cfg(test)]
 pub(crate) mod mint;
-pub mod name;
-pub mod options;
+pub(crate) mod name;
+pub(crate) mod options;
 mod profile;
 pub(crate) mod replay;
 pub(crate) mod rules;

@@ -7,20 +7,20 @@ use std::fmt::{self, Write};
 
 /// A user or a service. The name type of the wire is only a hint (RFC 4120, 6.2), and is not kept.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Principal {
+pub(crate) struct Principal {
     pub components: Vec<String>,
     pub realm: String,
 }
 
 impl Principal {
-    pub fn new(components: &[&str], realm: &str) -> Principal {
+    pub(crate) fn new(components: &[&str], realm: &str) -> Principal {
         let components = components.iter().map(|component| (*component).to_owned()).collect();
         Principal { components, realm: realm.to_owned() }
     }
 
     /// Parses a name as Java's `PrincipalName` does: `\/` and `\@` are escapes, and any other backslash is literal. A
     /// name without a realm gets `default_realm`. Errors do not quote the input.
-    pub fn parse(text: &str, default_realm: Option<&str>) -> Result<Principal, &'static str> {
+    pub(crate) fn parse(text: &str, default_realm: Option<&str>) -> Result<Principal, &'static str> {
         let (mut components, mut component, mut realm) = (Vec::new(), String::new(), None);
         let mut letters = text.chars();
         while let Some(letter) = letters.next() {

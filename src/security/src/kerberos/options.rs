@@ -18,7 +18,7 @@ const PRINCIPAL_OPTION: &str = "sun.security.krb5.principal";
 
 /// The settings of a GSSAPI login. There is a keytab, a ticket cache, or both.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub(crate) struct Options {
     /// `None` for `principal="*"`, and where the ticket cache names the principal.
     pub principal: Option<Principal>,
     /// Whether `principal="*"` is set, so that the listener is not bound to one principal of its keytab.
@@ -42,7 +42,7 @@ pub struct Options {
 
 impl Options {
     /// Reads the options of the first `Krb5LoginModule` in `modules`, and loads `krb5.conf`.
-    pub fn new(keys: &Keys, modules: &[Module]) -> Result<Options> {
+    pub(crate) fn new(keys: &Keys, modules: &[Module]) -> Result<Options> {
         let module = match modules.iter().find(|module| module.class.ends_with(".Krb5LoginModule")) {
             Some(module) if module.class == jaas::IBM_KERBEROS => &translated(module),
             Some(module) => module,
@@ -71,7 +71,7 @@ impl Options {
     }
 
     /// Returns the first component of the service principal for which a client requests tickets.
-    pub fn required_service_name(&self) -> Result<&str> {
+    pub(crate) fn required_service_name(&self) -> Result<&str> {
         let missing = format!("No serviceName defined in either JAAS or Kafka config: set {SERVICE_KEY}");
         self.service_name.as_deref().ok_or(ConfigError(missing))
     }

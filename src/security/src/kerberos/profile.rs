@@ -40,13 +40,13 @@ struct Position {
 
 impl Profile {
     /// Returns all values at `path`, in the order in which they were read.
-    pub fn all(&self, path: &[&str]) -> &[Value] {
+    pub(super) fn all(&self, path: &[&str]) -> &[Value] {
         let path: Vec<String> = path.iter().map(|name| (*name).to_owned()).collect();
         self.values.get(&path).map_or(&[], Vec::as_slice)
     }
 
     /// Reads a file unless it has been read already, so that includes cannot loop.
-    pub fn read(&mut self, file: &Path) -> Result<()> {
+    pub(super) fn read(&mut self, file: &Path) -> Result<()> {
         let name = file.to_string_lossy();
         let unreadable = |why: String| ConfigError(format!("The Kerberos configuration {name} cannot be read: {why}"));
         if !self.files.insert(file.to_owned()) {
@@ -63,7 +63,7 @@ impl Profile {
     }
 
     /// Parses `text`. `file` is its name in error messages.
-    pub fn add(&mut self, file: &str, text: &str) -> Result<()> {
+    pub(super) fn add(&mut self, file: &str, text: &str) -> Result<()> {
         let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
         let lines = text.split(['\n', '\r']).map(str::trim).zip(1..);
         let mut lines = lines.filter(|(line, _)| !line.is_empty() && !line.starts_with(['#', ';'])).peekable();

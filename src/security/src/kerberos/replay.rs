@@ -21,7 +21,7 @@ const ENTRIES_MAX: usize = 1_000_000;
 /// Limits the evictions per login, so that the first login after a burst does not hold the lock for long.
 const REMOVALS_PER_LOGIN_MAX: usize = 1_000;
 
-pub struct ReplayCache {
+pub(crate) struct ReplayCache {
     entries_max: usize,
     seen: Mutex<Seen>,
 }
@@ -37,7 +37,7 @@ struct Seen {
 type ClientDigest = [u8; 8];
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum ReplayError {
+pub(crate) enum ReplayError {
     Seen,
     /// Entries of this age have been evicted, so a replay cannot be ruled out.
     TooOld,
@@ -51,7 +51,7 @@ impl Default for ReplayCache {
 }
 
 impl ReplayCache {
-    pub const fn new() -> ReplayCache {
+    pub(crate) const fn new() -> ReplayCache {
         ReplayCache::with_capacity(ENTRIES_MAX)
     }
 

@@ -12,7 +12,7 @@ use ottla_java::pattern::{Pattern, PatternError, TooManySteps};
 
 #[derive(Debug, thiserror::Error)]
 #[error("Invalid rule: {rule}: {cause}")]
-pub struct InvalidRule {
+pub(crate) struct InvalidRule {
     rule: String,
     cause: ParseError,
 }
@@ -29,7 +29,7 @@ enum ParseError {
 
 /// Why a principal has no user.
 #[derive(Debug, thiserror::Error)]
-pub enum MappingError {
+pub(crate) enum MappingError {
     #[error("Malformed Kerberos name: {0}")]
     Malformed(Principal),
     #[error("The rule {rule} fails for {principal}: {cause}")]
@@ -45,7 +45,7 @@ pub enum MappingError {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum ApplyError {
+pub(crate) enum ApplyError {
     #[error("a $ in its format names no component")]
     UnknownComponent,
     #[error("its replacement has a $ that names no group, or ends with a backslash")]
@@ -55,7 +55,7 @@ pub enum ApplyError {
 }
 
 #[derive(Debug)]
-pub struct Rules {
+pub(crate) struct Rules {
     /// Each rule with its source text.
     rules: Vec<(String, Rule)>,
     default_realm: Option<String>,
@@ -85,7 +85,7 @@ struct Substitution {
 }
 
 impl Rules {
-    pub fn parse(rules: &[String], default_realm: Option<&str>) -> Result<Rules, InvalidRule> {
+    pub(crate) fn parse(rules: &[String], default_realm: Option<&str>) -> Result<Rules, InvalidRule> {
         let parsed = |text: &String| match text.as_str() {
             "DEFAULT" => Ok((text.clone(), Rule::Default)),
             _ => Format::parse(text)
@@ -97,12 +97,12 @@ impl Rules {
     }
 
     /// Whether every rule needs a default realm, and none is configured.
-    pub fn is_default_realm_missing(&self) -> bool {
+    pub(crate) fn is_default_realm_missing(&self) -> bool {
         self.default_realm.is_none() && self.rules.iter().all(|(_, rule)| matches!(rule, Rule::Default))
     }
 
     /// Applies the first matching rule.
-    pub fn user_of(&self, principal: &Principal) -> Result<String, MappingError> {
+    pub(crate) fn user_of(&self, principal: &Principal) -> Result<String, MappingError> {
         let Principal { components, realm } = principal;
         let is_simple = |text: &String| !text.contains(['/', '@']);
         let are_parts_valid = components.iter().chain([realm]).all(|part| !part.is_empty() && is_simple(part));

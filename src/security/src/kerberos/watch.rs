@@ -22,7 +22,7 @@ const STAMP_LIFETIME: Duration = Duration::from_secs(1);
 /// Checks that a keytab has the keys that the listener needs.
 type Check = Box<dyn Fn(&Keytab) -> Result<(), KeytabError> + Send>;
 
-pub struct WatchedKeytab {
+pub(crate) struct WatchedKeytab {
     shared: Arc<Shared>,
     /// Wakes the thread, which exits when this is dropped.
     wake: SyncSender<()>,
@@ -47,7 +47,7 @@ struct File {
 
 impl WatchedKeytab {
     /// Reads the keytab, which may block, and starts the thread.
-    pub fn new(path: &str, check: Check) -> Result<WatchedKeytab, ConfigError> {
+    pub(crate) fn new(path: &str, check: Check) -> Result<WatchedKeytab, ConfigError> {
         let mut file = File { path: path.into(), check, stamp: stamp(path), read_at: Instant::now(), last: read(path) };
         let keytab = file.keytab().map_err(|why| ConfigError(format!("The keytab {path} {why}")))?;
         let shared = Arc::new(Shared { keytab: Mutex::new(Arc::new(keytab)), requested: AtomicU64::new(0) });
@@ -68,12 +68,12 @@ impl WatchedKeytab {
         Ok(WatchedKeytab { shared, wake, completed })
     }
 
-    pub fn current(&self) -> Arc<Keytab> {
+    pub(crate) fn current(&self) -> Arc<Keytab> {
         Arc::clone(&self.shared.keytab.lock())
     }
 
     /// Requests a check of the file. The future completes when a check that began after this call has finished.
-    pub fn refresh(&self) -> impl Future<Output = ()> + Send + use<> {
+    pub(crate) fn refresh(&self) -> impl Future<Output = ()> + Send + use<> {
         let requested = self.shared.requested.fetch_add(1, Ordering::AcqRel) + 1;
         // If a wake-up is already pending, it covers this call too.
         let _ = self.wake.try_send(());

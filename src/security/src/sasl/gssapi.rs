@@ -60,7 +60,7 @@ pub(super) struct Login {
 }
 
 impl Listener {
-    pub fn new(keys: &Keys, modules: &[Module]) -> Result<Listener> {
+    pub(super) fn new(keys: &Keys, modules: &[Module]) -> Result<Listener> {
         keys.handler("sasl.server.callback.handler.class", &["SaslServerCallbackHandler"])?;
         keys.handler("sasl.login.callback.handler.class", &["AbstractLogin$DefaultLoginCallbackHandler"])?;
         let options = Options::new(keys, modules)?;
@@ -85,11 +85,11 @@ impl Listener {
         })
     }
 
-    pub fn refresh_keys(&self) -> impl Future<Output = ()> + Send + use<> {
+    pub(super) fn refresh_keys(&self) -> impl Future<Output = ()> + Send + use<> {
         self.keytab.refresh()
     }
 
-    pub fn step(&self, login: &mut Login, token: &[u8], wall_ms: i64) -> std::result::Result<Step, LoginFailure> {
+    pub(super) fn step(&self, login: &mut Login, token: &[u8], wall_ms: i64) -> std::result::Result<Step, LoginFailure> {
         let keytab = self.keytab.current();
         let service = Service {
             name: login.service.get_or_insert_with(|| self.own.principal_for(token, &keytab)),

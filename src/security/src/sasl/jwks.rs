@@ -29,7 +29,7 @@ const LENIENT: GeneralPurpose = GeneralPurpose::new(
         .with_decode_allow_trailing_bits(true),
 );
 
-pub struct Jwks {
+pub(crate) struct Jwks {
     known: Arc<Mutex<CachedKeys>>,
     expiry: Duration,
     choice: Choice,
@@ -45,7 +45,7 @@ struct CachedKeys {
 }
 
 /// The refresh schedule of the keys.
-pub struct Renewal {
+pub(super) struct Renewal {
     pub interval: Duration,
     /// The minimum time between refreshes.
     pub pause: Duration,
@@ -57,7 +57,7 @@ pub struct Renewal {
 
 /// Selects the keys that may verify a token.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Choice {
+pub(super) enum Choice {
     /// Kafka's rule: all keys that are not marked for another use. A token without a `kid` may match any of them.
     Fitting,
     /// Strimzi's rule: RSA and EC keys with the token's `kid`, regardless of their `use`.
@@ -67,7 +67,7 @@ pub enum Choice {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum LoadError {
+pub(super) enum LoadError {
     #[error("it cannot be read: {0}")]
     Unreadable(Failure),
     #[error("it is not a JSON Web Key Set")]
@@ -79,7 +79,7 @@ pub enum LoadError {
 
 impl Jwks {
     /// Loads the key set from the URL in the setting `key`.
-    pub fn new(keys: &Keys, key: &str, module: &Module) -> Result<Jwks> {
+    pub(crate) fn new(keys: &Keys, key: &str, module: &Module) -> Result<Jwks> {
         let url = Url::of(keys, key, module)?;
         let interval = Duration::from_millis(keys.number("sasl.oauthbearer.jwks.endpoint.refresh.ms")?);
         let interval = if matches!(url, Url::File(_)) { SHORT_INTERVAL } else { interval };
@@ -89,7 +89,7 @@ impl Jwks {
     }
 
     /// Loads and refreshes the key set with `read`, which may block. `name` is the setting that holds the URL.
-    pub fn following(
+    pub(crate) fn following(
         name: String,
         read: impl Fn() -> std::result::Result<Vec<u8>, Failure> + Send + 'static,
         Renewal { interval, pause, expiry, fails_fast }: Renewal,
@@ -144,7 +144,7 @@ impl Jwks {
         Ok(Jwks { known, expiry, choice, wake })
     }
 
-    pub fn have_signed(&self, jwt: &Jwt<'_>) -> bool {
+    pub(crate) fn have_signed(&self, jwt: &Jwt<'_>) -> bool {
         let CachedKeys { keys, confirmed } = self.known.lock().clone();
         let keys = if confirmed.elapsed() < self.expiry { &keys[..] } else { &[] };
         let may_be_any = jwt.header["kid"].is_null() && self.choice == Choice::Fitting;

@@ -20,12 +20,12 @@ const UNSECURED: &str = "OAuthBearerUnsecuredValidatorCallbackHandler";
 const JWKS: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const LOGGER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
 /// The maximum size of a token, which is parsed before its sender is authenticated.
-pub const TOKEN_BYTES_MAX: usize = 128 * 1024;
+pub(crate) const TOKEN_BYTES_MAX: usize = 128 * 1024;
 /// Kafka converts a session's lifetime to nanoseconds, and closes the connection if that overflows.
 const KAFKA_LIFETIME_MS_MAX: i64 = i64::MAX / 1_000_000;
 
 /// A parsed but unverified token.
-pub struct Jwt<'a> {
+pub(crate) struct Jwt<'a> {
     pub header: Value,
     pub claims: Value,
     pub signed: &'a str,
@@ -56,7 +56,7 @@ fn replace_unpaired_surrogates(mut json: String) -> String {
 }
 
 impl Jwt<'_> {
-    pub fn parse(token: &str) -> Option<Jwt<'_>> {
+    pub(crate) fn parse(token: &str) -> Option<Jwt<'_>> {
         let (signed, signature) = token.rsplit_once('.').filter(|_| token.len() <= TOKEN_BYTES_MAX)?;
         let (header, claims) = signed.split_once('.')?;
         let object = |text| {
@@ -66,7 +66,7 @@ impl Jwt<'_> {
         Some(Jwt { header: object(header)?, claims: object(claims)?, signed, signature: decoded(signature)? })
     }
 
-    pub fn time_ms(&self, claim: &str) -> Option<i64> {
+    pub(crate) fn time_ms(&self, claim: &str) -> Option<i64> {
         self.claims[claim].as_f64().map(|seconds| (seconds * 1000.0).round() as i64)
     }
 
@@ -77,7 +77,7 @@ impl Jwt<'_> {
     }
 }
 
-pub struct Validator {
+pub(super) struct Validator {
     kind: Kind,
     user_claim: String,
     scope_claim: String,
@@ -115,12 +115,12 @@ fn has_session_limit(keys: &Keys) -> bool {
 }
 
 /// Which of Kafka's two handlers a listener names.
-pub fn handler(keys: &Keys) -> Result<Option<&'static str>> {
+pub(super) fn handler(keys: &Keys) -> Result<Option<&'static str>> {
     keys.handler(HANDLER, &[SIGNED, UNSECURED])
 }
 
 impl Validator {
-    pub fn new(keys: &Keys, module: &Module) -> Result<Validator> {
+    pub(super) fn new(keys: &Keys, module: &Module) -> Result<Validator> {
         match (handler(keys)?, keys.get(JWKS)) {
             (Some(SIGNED), _) => Validator::signed(keys, module),
             (None, Some(_)) => Err(ConfigError(format!(
@@ -132,7 +132,7 @@ impl Validator {
         }
     }
 
-    pub fn is_unsecured(&self) -> bool {
+    pub(crate) fn is_unsecured(&self) -> bool {
         matches!(self.kind, Kind::Unsecured { .. })
     }
 
@@ -188,7 +188,7 @@ impl Validator {
     }
 
     /// Validates a token, and returns its user. The error is sent to the client.
-    pub fn validate(&self, token: &str, wall_ms: i64) -> std::result::Result<Identity, String> {
+    pub(super) fn validate(&self, token: &str, wall_ms: i64) -> std::result::Result<Identity, String> {
         let invalid = |why: &str| {
             tracing::warn!(
                 target: LOGGER,

@@ -12,16 +12,16 @@ use serde_json::{Map, Value, json};
 
 const SEPARATOR: char = '\x01';
 /// The client's reply to a rejection of its token. The server then reports the reason.
-pub const ACKNOWLEDGEMENT: &str = "\x01";
+pub(crate) const ACKNOWLEDGEMENT: &str = "\x01";
 
 /// Builds the client's first message. Each of the `extensions` begins with the separator.
-pub fn first(token: &str, extensions: &str) -> String {
+pub(super) fn first(token: &str, extensions: &str) -> String {
     format!("n,,{SEPARATOR}auth=Bearer {token}{extensions}{SEPARATOR}{SEPARATOR}")
 }
 
 /// Parses the client's first message into the authorization id, which may be empty, and the token. Extensions are
 /// ignored.
-pub fn read_first(message: &str) -> Option<(&str, &str)> {
+pub(crate) fn read_first(message: &str) -> Option<(&str, &str)> {
     let (authorization_id, pairs) = message.strip_prefix("n,")?.split_once(",\x01")?;
     let authorization_id = if authorization_id.is_empty() { "" } else { authorization_id.strip_prefix("a=")? };
     let auth = pairs.strip_suffix("\x01\x01")?.split(SEPARATOR).find_map(|pair| pair.strip_prefix("auth="))?;
@@ -30,7 +30,7 @@ pub fn read_first(message: &str) -> Option<(&str, &str)> {
 }
 
 /// Makes or fetches a client's tokens.
-pub struct Source {
+pub(super) struct Source {
     kind: Kind,
     /// The SASL extensions, encoded for the message.
     extensions: String,
@@ -43,7 +43,7 @@ enum Kind {
 }
 
 impl Source {
-    pub fn new(keys: &Keys, module: &Module) -> Result<Source> {
+    pub(super) fn new(keys: &Keys, module: &Module) -> Result<Source> {
         if keys.get("sasl.login.callback.handler.class") == Some(strimzi::login::CLASS) {
             let (tokens, extensions) = strimzi::login::source(keys, module)?;
             let extensions = extensions.iter().map(|(name, value)| format!("{SEPARATOR}{name}={value}")).collect();
@@ -60,7 +60,7 @@ impl Source {
     }
 
     /// Whether there is a token, or a reason why there is none.
-    pub fn is_ready(&self, wall_ms: i64) -> bool {
+    pub(super) fn is_ready(&self, wall_ms: i64) -> bool {
         match &self.kind {
             Kind::Unsecured(..) => true,
             Kind::Provider(tokens) => tokens.is_ready(wall_ms),
@@ -68,7 +68,7 @@ impl Source {
     }
 
     /// Builds the client's first message.
-    pub fn first(&self, wall_ms: i64) -> std::result::Result<String, String> {
+    pub(super) fn first(&self, wall_ms: i64) -> std::result::Result<String, String> {
         let token = match &self.kind {
             Kind::Unsecured(claims, lifetime_s) => {
                 let (mut claims, now_s) = (claims.clone(), wall_ms as f64 / 1000.0);
@@ -125,7 +125,7 @@ fn provider(keys: &Keys, module: &Module) -> Result<Kind> {
 }
 
 /// Percent-encodes a form value.
-pub fn encoded(text: &str) -> String {
+pub(super) fn encoded(text: &str) -> String {
     const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'*');
     utf8_percent_encode(text, ESCAPED).to_string()
 }

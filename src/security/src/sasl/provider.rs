@@ -10,27 +10,27 @@ use crate::{Keys, Result};
 use serde_json::Value;
 use std::time::Duration;
 
-pub const ALLOWED: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
-pub const RESPONSE_BYTES_MAX: usize = 1 << 20;
+pub(crate) const ALLOWED: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
+pub(super) const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// The timeout of one request to a provider, from the DNS lookup to the end of the response.
-pub const TIME_MAX: Duration = Duration::from_secs(if cfg!(test) { 120 } else { 10 });
+pub(super) const TIME_MAX: Duration = Duration::from_secs(if cfg!(test) { 120 } else { 10 });
 /// A provider's error description is truncated to this length.
 const REASON_CHARS_MAX: usize = 500;
 
-pub enum Url {
+pub(super) enum Url {
     File(String),
     Http(Box<Client>, http::Url),
 }
 
 /// The `Authorization` header and the form body of a POST request.
-pub struct Form {
+pub(super) struct Form {
     pub authorization: String,
     pub fields: String,
 }
 
 impl Url {
     /// Parses the URL in the setting `key`. The login module's `ssl.` options configure the trust store.
-    pub fn of(keys: &Keys, key: &str, module: &Module) -> Result<Url> {
+    pub(super) fn of(keys: &Keys, key: &str, module: &Module) -> Result<Url> {
         let url = keys.get(key).ok_or_else(|| keys.invalid(key, "it has to be set"))?;
         if !is_allowed(keys, url) {
             let why = format!(
@@ -54,7 +54,7 @@ impl Url {
     }
 
     /// Returns the file's content, or the response body. With `form` the request is a POST, otherwise a GET.
-    pub fn read(&self, form: Option<&Form>) -> std::result::Result<Vec<u8>, Failure> {
+    pub(super) fn read(&self, form: Option<&Form>) -> std::result::Result<Vec<u8>, Failure> {
         let (client, url) = match self {
             Url::File(path) => {
                 return crate::read_file(path).map_err(|error| Failure { why: error.to_string(), is_final: true });
@@ -76,12 +76,12 @@ impl Url {
     }
 }
 
-pub fn is_allowed(keys: &Keys, url: &str) -> bool {
+pub(super) fn is_allowed(keys: &Keys, url: &str) -> bool {
     keys.java.get(ALLOWED).unwrap_or_default().split(',').any(|allowed| allowed.trim() == url)
 }
 
 /// Returns the body of a successful response, or an error for any other status.
-pub fn body(CompleteResponse { status, body }: CompleteResponse) -> std::result::Result<Vec<u8>, Failure> {
+pub(super) fn body(CompleteResponse { status, body }: CompleteResponse) -> std::result::Result<Vec<u8>, Failure> {
     match status.as_u16() {
         200..300 => Ok(body),
         status => Err(Failure {

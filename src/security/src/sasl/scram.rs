@@ -38,7 +38,7 @@ fn letters(bytes: &[u8]) -> String {
     bytes.iter().filter_map(|byte| char::from_digit(u32::from(*byte) % 36, 36)).collect()
 }
 
-pub fn nonce() -> String {
+pub(crate) fn nonce() -> String {
     letters(&crate::random::<26>())
 }
 
@@ -57,7 +57,7 @@ fn unescaped(name: &str) -> Option<String> {
 }
 
 /// The server's state after it has sent the server-first message.
-pub struct Challenged {
+pub(super) struct Challenged {
     hash: ScramMechanism,
     name: String,
     is_token: bool,
@@ -78,7 +78,7 @@ fn find(hash: ScramMechanism, name: &str, is_token: bool, accounts: &dyn Account
     ))
 }
 
-pub fn challenge(
+pub(super) fn challenge(
     hash: ScramMechanism,
     first: &str,
     accounts: &dyn Accounts,
@@ -115,7 +115,7 @@ pub fn challenge(
 
 impl Challenged {
     /// Verifies the client-final message. The credential is looked up again, since it may have been deleted meanwhile.
-    pub fn finish(self, last: &str, accounts: &dyn Accounts, strictness: Strictness) -> Result<Step, LoginFailure> {
+    pub(super) fn finish(self, last: &str, accounts: &dyn Accounts, strictness: Strictness) -> Result<Step, LoginFailure> {
         let Challenged { hash, name, is_token, client_nonce, nonce, transcript } = self;
         let read = || {
             let (without_proof, proof) = last.rsplit_once(",p=")?;
@@ -143,7 +143,7 @@ impl Challenged {
 }
 
 /// The client's first message, without its `n,,`.
-pub fn first_bare(user: &str, nonce: &str, is_token: bool) -> String {
+pub(crate) fn first_bare(user: &str, nonce: &str, is_token: bool) -> String {
     format!(
         "n={},r={nonce}{}",
         user.replace('=', "=3D").replace(',', "=2C"),
@@ -153,7 +153,7 @@ pub fn first_bare(user: &str, nonce: &str, is_token: bool) -> String {
 
 /// Returns the client-final message and the expected server-final message. `salted` hashes the password with the given
 /// salt and iteration count.
-pub fn prove(
+pub(crate) fn prove(
     hash: ScramMechanism,
     (bare, client_nonce): (&str, &str),
     challenge: &str,

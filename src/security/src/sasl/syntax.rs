@@ -10,7 +10,7 @@ type Checked = Result<(), &'static str>;
 
 const BAD_EXTENSION: &str = "a SASL extension needs a name of ASCII letters only, and a non-empty ASCII value";
 
-pub fn scram_first(message: &str) -> Checked {
+pub(crate) fn scram_first(message: &str) -> Checked {
     // The nonce follows the channel binding flag, the authorization id and the user.
     let mut attributes = message.split(',').skip(3);
     let nonce = attributes.next().unwrap_or_default();
@@ -18,14 +18,14 @@ pub fn scram_first(message: &str) -> Checked {
     ensure(attributes.all(|pair| is_extension(pair, |byte| byte != 0)), BAD_EXTENSION)
 }
 
-pub fn scram_final(message: &str) -> Checked {
+pub(crate) fn scram_final(message: &str) -> Checked {
     let binding = message.split(',').next().and_then(|first| first.strip_prefix("c="));
     ensure(binding.is_some_and(|text| STANDARD.decode(text).is_ok()), "the channel binding must be Base64")?;
     // Kafka leaves extensions out when it verifies the proof, so a proof that covers them fails.
     ensure(message.split(',').count() == 3, "the final SCRAM message cannot have extensions")
 }
 
-pub fn oauthbearer_first(message: &str) -> Checked {
+pub(crate) fn oauthbearer_first(message: &str) -> Checked {
     let mut pairs = message.strip_suffix("\x01\x01").unwrap_or(message).split('\x01');
     ensure(pairs.next() != Some("n,a=,"), "an empty authorization id must be omitted")?;
     pairs.try_for_each(|pair| match pair.strip_prefix("auth=") {

@@ -36,7 +36,7 @@ struct Shared {
 }
 
 /// A new token.
-pub struct Fetched {
+pub(super) struct Fetched {
     pub token: String,
     /// An upper bound on the token's lifetime, regardless of its `exp` claim.
     pub life_s: Option<i64>,

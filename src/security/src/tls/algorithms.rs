@@ -7,7 +7,7 @@ use aws_lc_rs::signature::{self, RsaParameters, RsaPssSaltLength, VerificationAl
 use rustls::pki_types::SignatureVerificationAlgorithm;
 use std::fmt;
 
-pub type Algorithms = &'static [&'static dyn SignatureVerificationAlgorithm];
+pub(crate) type Algorithms = &'static [&'static dyn SignatureVerificationAlgorithm];
 
 const KEYS: &str = "RSA with 2048 to 8192 bits, EC on P-256, P-384 or P-521, and Ed25519";
 
@@ -42,7 +42,7 @@ const NAMES: [(&str, &str); 22] = [
 ];
 
 /// The public key of a certificate.
-pub struct Key<'a> {
+pub(super) struct Key<'a> {
     id: String,
     /// The content of the key's `AlgorithmIdentifier`.
     algorithm: &'a [u8],
@@ -50,7 +50,7 @@ pub struct Key<'a> {
 }
 
 impl<'a> Key<'a> {
-    pub fn of(certificate: &'a Certificate<'_>) -> Key<'a> {
+    pub(super) fn of(certificate: &'a Certificate<'_>) -> Key<'a> {
         let mut fields = Der(&certificate.public_key).enter(SEQUENCE).unwrap_or_default();
         let algorithm = fields.bytes(SEQUENCE).unwrap_or_default();
         let bytes = fields.bytes(BITS).and_then(|bits| bits.strip_prefix(&[0])).unwrap_or_default();
@@ -58,7 +58,7 @@ impl<'a> Key<'a> {
     }
 
     /// Whether this key verifies `signature` over `message` with one of `algorithms`.
-    pub fn has_signed(
+    pub(crate) fn has_signed(
         &self,
         mut algorithms: impl Iterator<Item = &'static &'static dyn SignatureVerificationAlgorithm>,
         message: &[u8],
@@ -90,7 +90,7 @@ impl fmt::Display for Key<'_> {
     }
 }
 
-pub fn check_key(certificate: &Certificate<'_>, algorithms: Algorithms) -> Result<(), ChainError> {
+pub(crate) fn check_key(certificate: &Certificate<'_>, algorithms: Algorithms) -> Result<(), ChainError> {
     let key = Key::of(certificate);
     let is_supported = match key.id.as_str() {
         RSA => (2048..=8192).contains(&key.rsa_bits()),
@@ -105,7 +105,7 @@ pub fn check_key(certificate: &Certificate<'_>, algorithms: Algorithms) -> Resul
     Err(ChainError::of(certificate, format!("has a key that is not supported: {key}. The supported keys are {KEYS}")))
 }
 
-pub fn check_signature(
+pub(crate) fn check_signature(
     certificate: &Certificate<'_>,
     issuer: &Certificate<'_>,
     algorithms: Algorithms,

@@ -13,18 +13,18 @@ use x509_parser::certificate::TbsCertificateParser;
 use x509_parser::nom::{Offset, Parser};
 use x509_parser::x509::X509Version;
 
-pub const SUBJECT_KEY_ID: &str = "2.5.29.14";
-pub const KEY_USAGE: &str = "2.5.29.15";
-pub const SUBJECT_ALT_NAMES: &str = "2.5.29.17";
-pub const BASIC_CONSTRAINTS: &str = "2.5.29.19";
-pub const NAME_CONSTRAINTS: &str = "2.5.29.30";
-pub const POLICIES: &str = "2.5.29.32";
-pub const POLICY_MAPPINGS: &str = "2.5.29.33";
-pub const AUTHORITY_KEY_ID: &str = "2.5.29.35";
-pub const POLICY_CONSTRAINTS: &str = "2.5.29.36";
-pub const EXTENDED_KEY_USAGE: &str = "2.5.29.37";
-pub const INHIBIT_ANY_POLICY: &str = "2.5.29.54";
-pub const NETSCAPE_TYPE: &str = "2.16.840.1.113730.1.1";
+pub(crate) const SUBJECT_KEY_ID: &str = "2.5.29.14";
+pub(crate) const KEY_USAGE: &str = "2.5.29.15";
+pub(crate) const SUBJECT_ALT_NAMES: &str = "2.5.29.17";
+pub(crate) const BASIC_CONSTRAINTS: &str = "2.5.29.19";
+pub(crate) const NAME_CONSTRAINTS: &str = "2.5.29.30";
+pub(crate) const POLICIES: &str = "2.5.29.32";
+pub(crate) const POLICY_MAPPINGS: &str = "2.5.29.33";
+pub(crate) const AUTHORITY_KEY_ID: &str = "2.5.29.35";
+pub(crate) const POLICY_CONSTRAINTS: &str = "2.5.29.36";
+pub(crate) const EXTENDED_KEY_USAGE: &str = "2.5.29.37";
+pub(crate) const INHIBIT_ANY_POLICY: &str = "2.5.29.54";
+pub(crate) const NETSCAPE_TYPE: &str = "2.16.840.1.113730.1.1";
 /// The extensions that may be critical, as in Java, with the tags of their values.
 const UNDERSTOOD: [(&str, u8); 9] = [
     (KEY_USAGE, BITS),
@@ -38,25 +38,25 @@ const UNDERSTOOD: [(&str, u8); 9] = [
     (INHIBIT_ANY_POLICY, INTEGER),
 ];
 
-pub const SERVER_AUTH: &str = "1.3.6.1.5.5.7.3.1";
-pub const CLIENT_AUTH: &str = "1.3.6.1.5.5.7.3.2";
-pub const ANY_PURPOSE: &str = "2.5.29.37.0";
-pub const DIGITAL_SIGNATURE: u8 = 0x80;
-pub const KEY_CERT_SIGN: u8 = 0x04;
+pub(crate) const SERVER_AUTH: &str = "1.3.6.1.5.5.7.3.1";
+pub(crate) const CLIENT_AUTH: &str = "1.3.6.1.5.5.7.3.2";
+pub(crate) const ANY_PURPOSE: &str = "2.5.29.37.0";
+pub(crate) const DIGITAL_SIGNATURE: u8 = 0x80;
+pub(crate) const KEY_CERT_SIGN: u8 = 0x04;
 
-pub const DNS_NAME: u8 = 0x82;
-pub const IP_ADDRESS: u8 = 0x87;
+pub(crate) const DNS_NAME: u8 = 0x82;
+pub(crate) const IP_ADDRESS: u8 = 0x87;
 
 /// The role of a certificate's owner in the handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
+pub(super) enum Role {
     Client,
     Server,
 }
 
 /// Why a certificate is rejected on its own. The message follows the certificate's name.
 #[derive(Debug, thiserror::Error)]
-pub enum CertificateError {
+pub(crate) enum CertificateError {
     #[error("has the critical extension {0}, which is not understood")]
     UnknownCriticalExtension(String),
     #[error("has the extension {0} in a form that cannot be read")]
@@ -78,7 +78,7 @@ pub enum CertificateError {
 }
 
 /// A parsed but unverified certificate.
-pub struct Certificate<'a> {
+pub(super) struct Certificate<'a> {
     /// The encoded `TBSCertificate`, which the signature covers.
     pub signed: &'a [u8],
     pub signature_algorithm: &'a [u8],
@@ -102,7 +102,7 @@ struct Extension {
 }
 
 impl<'a> Certificate<'a> {
-    pub fn parse(bytes: &'a [u8]) -> Option<Certificate<'a>> {
+    pub(super) fn parse(bytes: &'a [u8]) -> Option<Certificate<'a>> {
         let mut outer = Der(bytes).enter(SEQUENCE)?;
         let signed = outer.element(SEQUENCE)?;
         let signature_algorithm = outer.bytes(SEQUENCE)?;
@@ -142,7 +142,7 @@ impl<'a> Certificate<'a> {
     }
 
     /// Returns the first and the last moment of validity, in seconds since the epoch.
-    pub fn validity(&self) -> Option<(i64, i64)> {
+    pub(crate) fn validity(&self) -> Option<(i64, i64)> {
         let mut times = self.validity.map(|time| {
             let text = std::str::from_utf8(time.content).ok()?;
             let century = if text.len() > 13 {
@@ -160,16 +160,16 @@ impl<'a> Certificate<'a> {
     }
 
     /// The value of an extension.
-    pub fn value(&self, wanted: &str) -> Option<Der<'_>> {
+    pub(super) fn value(&self, wanted: &str) -> Option<Der<'_>> {
         self.extensions.iter().find(|extension| extension.id == wanted).map(|extension| Der(&extension.value))
     }
 
     /// The content of an extension whose value is a sequence.
-    pub fn extension(&self, wanted: &str) -> Option<Der<'_>> {
+    pub(super) fn extension(&self, wanted: &str) -> Option<Der<'_>> {
         self.value(wanted).map(|mut value| value.enter(SEQUENCE).unwrap_or_default())
     }
 
-    pub fn is_critical(&self, wanted: &str) -> bool {
+    pub(crate) fn is_critical(&self, wanted: &str) -> bool {
         self.extensions.iter().any(|extension| extension.is_critical && extension.id == wanted)
     }
 
@@ -180,7 +180,7 @@ impl<'a> Certificate<'a> {
     }
 
     /// Checks that the certificate is well-formed, and has no unknown critical extension.
-    pub fn check_extensions(&self) -> Result<(), CertificateError> {
+    pub(crate) fn check_extensions(&self) -> Result<(), CertificateError> {
         let mut seen = BTreeSet::new();
         for &Extension { ref id, is_critical, ref value } in &self.extensions {
             match UNDERSTOOD.iter().find(|(own, _)| *own == id) {
@@ -203,7 +203,7 @@ impl<'a> Certificate<'a> {
     }
 
     /// Checks that the key usages allow the certificate to be used in `role`.
-    pub fn check_purpose(&self, role: Role) -> Result<(), CertificateError> {
+    pub(crate) fn check_purpose(&self, role: Role) -> Result<(), CertificateError> {
         let (purpose, name, netscape_bit) = match role {
             Role::Client => (CLIENT_AUTH, "clientAuth", 0x80),
             Role::Server => (SERVER_AUTH, "serverAuth", 0x40),
@@ -222,7 +222,7 @@ impl<'a> Certificate<'a> {
     }
 
     /// Checks that the certificate may act as a CA.
-    pub fn check_authority(&self) -> Result<(), CertificateError> {
+    pub(crate) fn check_authority(&self) -> Result<(), CertificateError> {
         let is_root_of_version_1 = self.is_version_1 && self.is_self_issued();
         if self.intermediates_allowed().is_none() && !is_root_of_version_1 {
             Err(CertificateError::NotAnAuthority)
@@ -234,7 +234,7 @@ impl<'a> Certificate<'a> {
     }
 
     /// Returns the path length constraint, or `None` if the certificate is not marked as a CA.
-    pub fn intermediates_allowed(&self) -> Option<u32> {
+    pub(crate) fn intermediates_allowed(&self) -> Option<u32> {
         let mut constraints = self.extension(BASIC_CONSTRAINTS)?;
         constraints
             .bytes(BOOLEAN)
@@ -242,12 +242,12 @@ impl<'a> Certificate<'a> {
             .map(|_| constraints.number().unwrap_or(u32::MAX))
     }
 
-    pub fn is_self_issued(&self) -> bool {
+    pub(crate) fn is_self_issued(&self) -> bool {
         self.subject_name == self.issuer_name
     }
 
     /// Whether the authority key identifier is absent or matches `issuer`.
-    pub fn may_be_issued_by(&self, issuer: &Certificate<'_>) -> bool {
+    pub(crate) fn may_be_issued_by(&self, issuer: &Certificate<'_>) -> bool {
         let field = |tag| self.extension(AUTHORITY_KEY_ID)?.find(|field| field.tag == tag).map(|field| field.content);
         let key_id = issuer.value(SUBJECT_KEY_ID).and_then(|mut value| value.bytes(OCTETS));
         field(0x80).zip(key_id).is_none_or(|(named, own)| named == own)
@@ -255,23 +255,23 @@ impl<'a> Certificate<'a> {
     }
 
     /// Returns the subject alternative names.
-    pub fn subject_alt_names(&self) -> Der<'_> {
+    pub(crate) fn subject_alt_names(&self) -> Der<'_> {
         self.extension(SUBJECT_ALT_NAMES).unwrap_or_default()
     }
 
     /// Returns the most specific common name of the subject.
-    pub fn common_name(&self) -> Option<Element<'_>> {
+    pub(crate) fn common_name(&self) -> Option<Element<'_>> {
         name::attributes(&self.subject).into_iter().flatten().find(|(id, _)| id == COMMON_NAME).map(|(_, value)| value)
     }
 
     /// Returns the subject in Java's format, which ACLs use.
-    pub fn distinguished_name(&self) -> String {
+    pub(crate) fn distinguished_name(&self) -> String {
         name::written(&self.subject)
     }
 
     /// Verifies a host name as Java's `HostnameChecker` does. An IP address must be a subject alternative name. The
     /// common name is used only if there is no alternative DNS name.
-    pub fn names_host(&self, host: &str) -> bool {
+    pub(crate) fn names_host(&self, host: &str) -> bool {
         let others = |tag| self.subject_alt_names().filter(move |name| name.tag == tag).map(|name| name.content);
         match host.parse::<IpAddr>() {
             Ok(IpAddr::V4(address)) => others(IP_ADDRESS).any(|own| own == address.octets()),

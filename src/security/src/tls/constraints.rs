@@ -33,7 +33,7 @@ enum Value {
 
 /// Checks the name constraints of all CAs. `path` begins with the peer's certificate, and `anchor` has signed its last
 /// element.
-pub fn check(
+pub(super) fn check(
     path: &[&Certificate<'_>],
     anchor: &Certificate<'_>,
     host: Option<&str>,

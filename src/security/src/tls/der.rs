@@ -4,24 +4,24 @@
 
 use x509_parser::asn1_rs::{Any, FromBer};
 
-pub const BOOLEAN: u8 = 1;
-pub const INTEGER: u8 = 2;
-pub const BITS: u8 = 3;
-pub const OCTETS: u8 = 4;
-pub const OID: u8 = 6;
-pub const SEQUENCE: u8 = 0x30;
-pub const SET: u8 = 0x31;
+pub(crate) const BOOLEAN: u8 = 1;
+pub(crate) const INTEGER: u8 = 2;
+pub(crate) const BITS: u8 = 3;
+pub(crate) const OCTETS: u8 = 4;
+pub(crate) const OID: u8 = 6;
+pub(crate) const SEQUENCE: u8 = 0x30;
+pub(super) const SET: u8 = 0x31;
 /// `[0]`, constructed.
-pub const CONTEXT: u8 = 0xa0;
+pub(crate) const CONTEXT: u8 = 0xa0;
 
 const DEPTH_MAX: u8 = 16;
 
 /// A cursor over the remaining input.
 #[derive(Clone, Copy, Default)]
-pub struct Der<'a>(pub &'a [u8]);
+pub(super) struct Der<'a>(pub &'a [u8]);
 
 #[derive(Clone, Copy)]
-pub struct Element<'a> {
+pub(super) struct Element<'a> {
     pub tag: u8,
     pub content: &'a [u8],
     /// The complete encoding, including tag and length.
@@ -45,32 +45,32 @@ impl<'a> Iterator for Der<'a> {
 }
 
 impl Element<'_> {
-    pub fn is_constructed(&self) -> bool {
+    pub(crate) fn is_constructed(&self) -> bool {
         self.tag & 0x20 != 0
     }
 }
 
 impl<'a> Der<'a> {
     /// The next element, if it has this tag. Otherwise nothing is read.
-    pub fn element(&mut self, tag: u8) -> Option<Element<'a>> {
+    pub(super) fn element(&mut self, tag: u8) -> Option<Element<'a>> {
         if self.0.first() == Some(&tag) { self.next() } else { None }
     }
 
-    pub fn bytes(&mut self, tag: u8) -> Option<&'a [u8]> {
+    pub(super) fn bytes(&mut self, tag: u8) -> Option<&'a [u8]> {
         self.element(tag).map(|element| element.content)
     }
 
-    pub fn enter(&mut self, tag: u8) -> Option<Der<'a>> {
+    pub(super) fn enter(&mut self, tag: u8) -> Option<Der<'a>> {
         self.bytes(tag).map(Der)
     }
 
     /// The elements that follow, as long as they are sequences.
-    pub fn sequences(mut self) -> impl Iterator<Item = Der<'a>> {
+    pub(crate) fn sequences(mut self) -> impl Iterator<Item = Der<'a>> {
         std::iter::from_fn(move || self.enter(SEQUENCE))
     }
 
     /// Reads an OCTET STRING in primitive or constructed form.
-    pub fn octets(&mut self) -> Option<Vec<u8>> {
+    pub(super) fn octets(&mut self) -> Option<Vec<u8>> {
         let element = self.next()?;
         Some(if element.is_constructed() {
             Der(element.content).flat_map(|piece| piece.content).copied().collect()
@@ -79,23 +79,23 @@ impl<'a> Der<'a> {
         })
     }
 
-    pub fn number(&mut self) -> Option<u32> {
+    pub(super) fn number(&mut self) -> Option<u32> {
         self.tagged_number(INTEGER)
     }
 
-    pub fn tagged_number(&mut self, tag: u8) -> Option<u32> {
+    pub(crate) fn tagged_number(&mut self, tag: u8) -> Option<u32> {
         self.bytes(tag)?.iter().try_fold(0_u32, |number, digit| number.checked_mul(256)?.checked_add((*digit).into()))
     }
 
     /// Reads an object identifier in dotted notation.
-    pub fn oid(&mut self) -> Option<String> {
+    pub(crate) fn oid(&mut self) -> Option<String> {
         self.bytes(OID).and_then(dotted)
     }
 }
 
 /// Formats an OID in dotted notation. x509-parser misformats OIDs from 2.40 upwards, which can occur in principal
 /// names.
-pub fn dotted(content: &[u8]) -> Option<String> {
+pub(super) fn dotted(content: &[u8]) -> Option<String> {
     let mut arcs = Vec::new();
     let mut arc = 0_u128;
     for byte in content {
@@ -113,7 +113,7 @@ pub fn dotted(content: &[u8]) -> Option<String> {
 }
 
 /// Whether the bytes consist of complete elements at every level. Otherwise a cursor would stop early and miss data.
-pub fn is_well_formed(bytes: &[u8]) -> bool {
+pub(crate) fn is_well_formed(bytes: &[u8]) -> bool {
     fn check(bytes: &[u8], depth: u8) -> bool {
         let mut elements = Der(bytes);
         elements.all(|it| !it.is_constructed() || depth > 0 && check(it.content, depth - 1)) && elements.0.is_empty()
@@ -122,7 +122,7 @@ pub fn is_well_formed(bytes: &[u8]) -> bool {
 }
 
 /// Encodes an element with a definite length.
-pub fn write(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+pub(super) fn write(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let content = parts.concat();
     let length = content.len().to_be_bytes();
     let digits = &length[content.len().leading_zeros() as usize / 8..];

@@ -11,17 +11,17 @@ use rustls::sign::CertifiedKey;
 use std::sync::Arc;
 
 #[derive(Debug)]
-pub struct Identities(pub Vec<Arc<CertifiedKey>>);
+pub(crate) struct Identities(pub Vec<Arc<CertifiedKey>>);
 
 impl Identities {
-    pub fn certificates(&self) -> impl Iterator<Item = Certificate<'_>> {
+    pub(crate) fn certificates(&self) -> impl Iterator<Item = Certificate<'_>> {
         self.0.iter().filter_map(|identity| Certificate::parse(identity.cert.first()?))
     }
 
     /// Selects a key as Java's PKIX key manager does. It must be issued by one of the `authorities`, if any are given.
     /// The first key that suits `role` and is currently valid is preferred. `schemes` are those that the peer can
     /// verify.
-    pub fn choose(&self, role: Role, authorities: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+    pub(crate) fn choose(&self, role: Role, authorities: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
         let names: Vec<_> = authorities.iter().filter_map(|der| Der(der).bytes(SEQUENCE)).map(Name::of).collect();
         let is_named = |identity: &CertifiedKey| {
             // A peer that trusts the certificate directly sends its subject, not its issuer.

@@ -7,7 +7,7 @@ use crate::is_equal;
 use aws_lc_rs::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN, digest};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
-pub const MAGIC: &[u8] = &[0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2];
+pub(super) const MAGIC: &[u8] = &[0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2];
 const KEY_ENTRY: usize = 1;
 
 fn sha1(parts: &[&[u8]]) -> Vec<u8> {
@@ -15,7 +15,7 @@ fn sha1(parts: &[&[u8]]) -> Vec<u8> {
 }
 
 /// Parses a JKS store. Without `password` the integrity check is skipped, and without `key_password` no key is read.
-pub fn read(bytes: &[u8], password: Option<&str>, key_password: Option<&str>) -> Result<Store, Unreadable> {
+pub(super) fn read(bytes: &[u8], password: Option<&str>, key_password: Option<&str>) -> Result<Store, Unreadable> {
     let (content, sum) = bytes.split_last_chunk::<SHA1_OUTPUT_LEN>().ok_or(Unreadable::Malformed)?;
     if password.is_some_and(|password| !is_equal(&sha1(&[&utf16(password), b"Mighty Aphrodite", content]), sum)) {
         return Err(Unreadable::StorePassword);

@@ -2,7 +2,7 @@
 
 use super::der::{Der, Element};
 
-pub const COMMON_NAME: &str = "2.5.4.3";
+pub(crate) const COMMON_NAME: &str = "2.5.4.3";
 /// Attributes that RFC 2253 has a keyword for.
 const KEYWORDS: [(&str, &str); 9] = [
     (COMMON_NAME, "CN"),
@@ -21,7 +21,7 @@ const PRINTABLE: u8 = 19;
 /// A name that is normalized for comparison. It ignores ASCII case, repeated spaces, and the difference between
 /// UTF8String and PrintableString.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Name(Vec<Vec<(String, Value)>>);
+pub(super) struct Name(Vec<Vec<(String, Value)>>);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Value {
@@ -31,7 +31,7 @@ enum Value {
 
 impl Name {
     /// `content` is what is inside the name's sequence.
-    pub fn of(content: &[u8]) -> Name {
+    pub(super) fn of(content: &[u8]) -> Name {
         let comparable = |(id, value): (String, Element<'_>)| {
             let is_text = matches!(value.tag, UTF8 | PRINTABLE) && keyword(&id).is_some();
             let folded = text(&value).filter(|_| is_text).map(|text| {
@@ -49,7 +49,7 @@ impl Name {
 
     /// Whether the name begins with `base`. Returns `None` if that depends on Unicode normalization, which Java
     /// applies.
-    pub fn is_within(&self, base: &Name) -> Option<bool> {
+    pub(super) fn is_within(&self, base: &Name) -> Option<bool> {
         let is_plain = |group: &[(String, Value)]| {
             let is_plain_text = |text: &str| text.bytes().all(|byte| (b' '..=b'~').contains(&byte));
             group.iter().all(|(_, value)| !matches!(value, Value::Text(text) if !is_plain_text(text)))
@@ -64,7 +64,7 @@ impl Name {
 }
 
 /// Returns a name's attributes grouped by RDN, with the most specific RDN first.
-pub fn attributes<'a>(content: &'a [u8]) -> Vec<Vec<(String, Element<'a>)>> {
+pub(super) fn attributes<'a>(content: &'a [u8]) -> Vec<Vec<(String, Element<'a>)>> {
     let pair = |mut pair: Der<'a>| pair.oid().zip(pair.next());
     let mut groups: Vec<_> =
         Der(content).map(|group| Der(group.content).sequences().filter_map(pair).collect()).collect();
@@ -73,7 +73,7 @@ pub fn attributes<'a>(content: &'a [u8]) -> Vec<Vec<(String, Element<'a>)>> {
 }
 
 /// Formats a name as `X500Principal.getName` does (RFC 2253).
-pub fn written(content: &[u8]) -> String {
+pub(super) fn written(content: &[u8]) -> String {
     let attribute = |(id, value): &(String, Element<'_>)| match (keyword(id), text(value)) {
         (Some(keyword), Some(text)) => format!("{keyword}={}", escaped(&text)),
         (keyword, _) => format!(
@@ -90,7 +90,7 @@ fn keyword(id: &str) -> Option<&'static str> {
     KEYWORDS.iter().find(|(own, _)| *own == id).map(|(_, keyword)| *keyword)
 }
 
-pub fn text(value: &Element<'_>) -> Option<String> {
+pub(super) fn text(value: &Element<'_>) -> Option<String> {
     match value.tag {
         // 22 is IA5String, and 27 is GeneralString.
         UTF8 | PRINTABLE | 22 | 27 => String::from_utf8(value.content.to_vec()).ok(),

@@ -8,7 +8,7 @@ use rustls::{Error, NamedGroup, PeerMisbehaved};
 const UNCOMPRESSED: u8 = 4;
 
 #[derive(Debug)]
-pub struct P521;
+pub(crate) struct P521;
 
 /// The ephemeral key pair of one handshake.
 struct KeyPair {

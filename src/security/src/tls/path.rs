@@ -29,7 +29,7 @@ const COMPARISONS_MAX: usize = 250_000;
 
 /// Why a chain is not trusted. Later variants are more informative, and are preferred if several paths fail.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ChainError {
+pub(super) enum ChainError {
     UnknownIssuer(String),
     /// A certificate has the issuer's name, but its key does not verify the signature.
     OtherIssuer(String),
@@ -40,7 +40,7 @@ pub enum ChainError {
 
 impl ChainError {
     /// `what` follows the certificate's name in the message.
-    pub fn of(certificate: &Certificate<'_>, what: impl fmt::Display) -> ChainError {
+    pub(super) fn of(certificate: &Certificate<'_>, what: impl fmt::Display) -> ChainError {
         ChainError::Fault(format!("{certificate} {what}"))
     }
 }
@@ -58,11 +58,11 @@ impl fmt::Display for ChainError {
 
 /// The certificates of a trust store, by their subjects.
 #[derive(Debug)]
-pub struct Anchors(BTreeMap<Name, Vec<CertificateDer<'static>>>);
+pub(crate) struct Anchors(BTreeMap<Name, Vec<CertificateDer<'static>>>);
 
 /// The role, host and time for which a chain must be valid.
 #[derive(Clone, Copy)]
-pub struct Requirements<'a> {
+pub(crate) struct Requirements<'a> {
     pub role: Role,
     /// The server's expected DNS name, to which name constraints apply.
     pub host: Option<&'a str>,
@@ -71,7 +71,7 @@ pub struct Requirements<'a> {
 }
 
 impl Anchors {
-    pub fn new(certificates: &[CertificateDer<'static>]) -> Anchors {
+    pub(crate) fn new(certificates: &[CertificateDer<'static>]) -> Anchors {
         let mut by_subject = BTreeMap::<_, Vec<_>>::new();
         for (der, certificate) in certificates.iter().filter_map(|der| Some((der, Certificate::parse(der)?))) {
             by_subject.entry(certificate.subject_name).or_default().push(der.clone());
@@ -81,7 +81,7 @@ impl Anchors {
 
     /// Verifies that a chain leads to a trust anchor. `own` is the peer's certificate, and `others` are the rest of the
     /// chain.
-    pub fn verify(
+    pub(crate) fn verify(
         &self,
         own: &[u8],
         others: &[CertificateDer<'_>],

@@ -12,7 +12,7 @@ use std::num::NonZeroU32;
 const ITERATIONS_MAX: u32 = 5_000_000;
 
 /// Represents an empty password that is hashed without a NUL terminator, as some tools do. Java also tries both forms.
-pub const NULL_PASSWORD: &str = "\0";
+pub(crate) const NULL_PASSWORD: &str = "\0";
 
 /// The purpose of the bytes that are derived from a password (RFC 7292, B.3).
 #[derive(Clone, Copy)]
@@ -23,14 +23,14 @@ enum Purpose {
 }
 
 /// Decrypts an `EncryptedPrivateKeyInfo`.
-pub fn private_key(bytes: &[u8], password: &str) -> Result<Vec<u8>, Unreadable> {
+pub(crate) fn private_key(bytes: &[u8], password: &str) -> Result<Vec<u8>, Unreadable> {
     let mut info = Der(bytes).enter(SEQUENCE).ok_or(Unreadable::Malformed)?;
     let (scheme, secret) = info.enter(SEQUENCE).zip(info.octets()).ok_or(Unreadable::Malformed)?;
     decrypt(scheme, secret, password)
         .map_err(|why| if why == Unreadable::StorePassword { Unreadable::KeyPassword } else { why })
 }
 
-pub fn decrypt(mut scheme: Der<'_>, secret: Vec<u8>, password: &str) -> Result<Vec<u8>, Unreadable> {
+pub(crate) fn decrypt(mut scheme: Der<'_>, secret: Vec<u8>, password: &str) -> Result<Vec<u8>, Unreadable> {
     let (id, mut parameters) = scheme.oid().zip(scheme.enter(SEQUENCE)).ok_or(Unreadable::Malformed)?;
     let (key_len, cipher): (usize, Cipher) = match id.as_str() {
         "1.2.840.113549.1.5.13" => return pbes2(parameters, secret, password),
@@ -85,7 +85,7 @@ fn pbes2(mut parameters: Der<'_>, secret: Vec<u8>, password: &str) -> Result<Vec
 }
 
 /// Checks the `MacData` of a store.
-pub fn check_mac(mut mac: Der<'_>, content: &[u8], password: &str) -> Result<(), Unreadable> {
+pub(crate) fn check_mac(mut mac: Der<'_>, content: &[u8], password: &str) -> Result<(), Unreadable> {
     let mut info = mac.enter(SEQUENCE).ok_or(Unreadable::Malformed)?;
     let id = info.enter(SEQUENCE).and_then(|mut algorithm| algorithm.oid());
     let (id, expected) = id.zip(info.bytes(OCTETS)).ok_or(Unreadable::Malformed)?;
@@ -128,7 +128,7 @@ fn check_plaintext(plain: Option<&[u8]>) -> Result<Vec<u8>, Unreadable> {
 }
 
 /// Encodes a password as UTF-16BE, the form that Java's stores hash.
-pub fn utf16(password: &str) -> Vec<u8> {
+pub(super) fn utf16(password: &str) -> Vec<u8> {
     password.encode_utf16().flat_map(u16::to_be_bytes).collect()
 }
 

@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 /// Parses PEM text. Keys are read only if `key_password` is given; it may be empty for an unencrypted key.
-pub fn read(text: &str, key_password: Option<&str>) -> Result<Store, Unreadable> {
+pub(super) fn read(text: &str, key_password: Option<&str>) -> Result<Store, Unreadable> {
     let (mut store, mut keys) = (Store::default(), Vec::new());
     for section in text.split("-BEGIN").skip(1) {
         let (label, body) =

@@ -15,7 +15,7 @@ const LOCAL_KEY_ID: &str = "1.2.840.113549.1.9.21";
 const TRUSTED: &str = "2.16.840.1.113894.746875.1.1";
 
 /// Parses a PKCS #12 store. Encrypted contents are skipped without `password`, and keys without `key_password`.
-pub fn read(bytes: &[u8], password: Option<&str>, key_password: Option<&str>) -> Result<Store, Unreadable> {
+pub(super) fn read(bytes: &[u8], password: Option<&str>, key_password: Option<&str>) -> Result<Store, Unreadable> {
     let mut outer = Der(bytes).enter(SEQUENCE).ok_or(Unreadable::Malformed)?;
     let content =
         outer.number().and(outer.enter(SEQUENCE)).and_then(|mut info| info.oid().and(info.enter(CONTEXT))?.octets());

@@ -13,7 +13,7 @@ const INHIBIT_MAPPING: u8 = 0x81;
 type Policies = BTreeSet<String>;
 
 /// Checks the certificate policies of `path`, which begins with the peer's certificate.
-pub fn check(path: &[&Certificate<'_>]) -> Result<(), ChainError> {
+pub(super) fn check(path: &[&Certificate<'_>]) -> Result<(), ChainError> {
     let mut valid = Policies::from([ANY.to_owned()]);
     // These are the RFC's counters explicit_policy, policy_mapping and inhibit_anyPolicy.
     let (mut until_required, mut until_no_mapping, mut until_no_any) = (u32::MAX, u32::MAX, u32::MAX);

@@ -4,7 +4,7 @@ use crate::replace::replace;
 use ottla_java::pattern::{Pattern, PatternError, TooManySteps};
 
 #[derive(Debug)]
-pub struct Rules(Vec<Rule>);
+pub(crate) struct Rules(Vec<Rule>);
 
 #[derive(Debug)]
 enum Rule {
@@ -13,7 +13,7 @@ enum Rule {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum ParseError {
+pub(super) enum ParseError {
     #[error("a rule must be DEFAULT or RULE:pattern/replacement/, optionally followed by L or U")]
     Syntax,
     #[error("{pattern}: {cause}")]
@@ -21,7 +21,7 @@ pub enum ParseError {
 }
 
 impl Rules {
-    pub fn parse(text: &str) -> Result<Rules, ParseError> {
+    pub(crate) fn parse(text: &str) -> Result<Rules, ParseError> {
         let (mut rules, mut rest) = (Vec::new(), text.trim());
         while !rest.is_empty() {
             let parts = rest
@@ -49,7 +49,7 @@ impl Rules {
     }
 
     /// Applies the first matching rule. If a pattern exceeds its backtracking limit, later rules are not tried.
-    pub fn apply(&self, subject: &str) -> Result<Option<String>, TooManySteps> {
+    pub(crate) fn apply(&self, subject: &str) -> Result<Option<String>, TooManySteps> {
         for rule in &self.0 {
             match rule {
                 Rule::Default => return Ok(Some(subject.to_owned())),

@@ -16,11 +16,11 @@ use rustls::sign::CertifiedKey;
 use std::fmt;
 use std::sync::Arc;
 
-pub const NO_AUTHORITY: &str = "no authority is trusted at all: there is no trust store (ssl.truststore.location), and this machine has \
+pub(crate) const NO_AUTHORITY: &str = "no authority is trusted at all: there is no trust store (ssl.truststore.location), and this machine has \
     no certificates of authorities (the package ca-certificates, or SSL_CERT_FILE)";
 
 #[derive(Default)]
-pub struct Store {
+pub(super) struct Store {
     pub keys: Vec<KeyEntry>,
     /// The certificates that Java trusts in this store: certificate entries, and the leaf certificates of key entries.
     pub trusted: Vec<CertificateDer<'static>>,
@@ -29,7 +29,7 @@ pub struct Store {
 /// Caches the decrypted stores of one configuration. Decryption is deliberately slow, and a listener usually has the
 /// same stores as the node's clients.
 #[derive(Default)]
-pub struct StoreCache(Mutex<Vec<(Vec<u8>, Arc<Store>)>>);
+pub(crate) struct StoreCache(Mutex<Vec<(Vec<u8>, Arc<Store>)>>);
 
 impl StoreCache {
     fn pkcs12(
@@ -49,13 +49,13 @@ impl StoreCache {
     }
 }
 
-pub struct KeyEntry {
+pub(super) struct KeyEntry {
     pub key: PrivateKeyDer<'static>,
     pub chain: Vec<CertificateDer<'static>>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum Unreadable {
+pub(super) enum Unreadable {
     Malformed,
     StorePassword,
     KeyPassword,
@@ -78,7 +78,7 @@ impl fmt::Display for Unreadable {
 }
 
 /// Loads the private keys with their chains. The list is empty if there is no key store.
-pub fn identities(keys: &Keys) -> Result<Vec<Arc<CertifiedKey>>> {
+pub(super) fn identities(keys: &Keys) -> Result<Vec<Arc<CertifiedKey>>> {
     let inline = match (keys.get("ssl.keystore.key"), keys.get("ssl.keystore.certificate.chain")) {
         (Some(key), Some(chain)) => Some(format!("{key}\n{chain}")),
         (None, None) => None,
@@ -108,7 +108,7 @@ pub fn identities(keys: &Keys) -> Result<Vec<Arc<CertifiedKey>>> {
 }
 
 /// Like [`identities`], but preloads the trust store on another thread. Its errors are reported when it is next used.
-pub fn identities_preloading_trust(keys: &Keys) -> Result<Vec<Arc<CertifiedKey>>> {
+pub(crate) fn identities_preloading_trust(keys: &Keys) -> Result<Vec<Arc<CertifiedKey>>> {
     std::thread::scope(|scope| {
         if keys.get("ssl.truststore.password").is_some() {
             let _ = std::thread::Builder::new().spawn_scoped(scope, || check_trust_store(keys).is_ok());
@@ -119,7 +119,7 @@ pub fn identities_preloading_trust(keys: &Keys) -> Result<Vec<Arc<CertifiedKey>>
 
 /// Loads the trusted certificates. Without a trust store, falls back to `javax.net.ssl.trustStore`, and then to the
 /// system's CAs, of which there may be none.
-pub fn trusted(keys: &Keys) -> Result<Vec<CertificateDer<'static>>> {
+pub(super) fn trusted(keys: &Keys) -> Result<Vec<CertificateDer<'static>>> {
     keys.check_trust()?;
     let options = [
         ("ssl.truststore.location", "javax.net.ssl.trustStore"),
@@ -141,7 +141,7 @@ pub fn trusted(keys: &Keys) -> Result<Vec<CertificateDer<'static>>> {
 
 /// Like [`trusted`], for a listener that requests client certificates. As in Kafka, an empty setting is rejected: a
 /// Secret or variable that is empty by mistake would let every public CA issue user certificates.
-pub fn trusted_for_clients(keys: &Keys) -> Result<Vec<CertificateDer<'static>>> {
+pub(crate) fn trusted_for_clients(keys: &Keys) -> Result<Vec<CertificateDer<'static>>> {
     let sources = ["ssl.truststore.certificates", "ssl.truststore.location"];
     // A listener may override one of the node's two settings with an empty value, and set the other.
     let has_store = sources.iter().any(|key| keys.get(key).is_some());
@@ -185,12 +185,12 @@ fn system_authorities() -> Vec<CertificateDer<'static>> {
 
 /// Checks the trust store of a listener that requests no certificates. As in Kafka, it must be readable, and may be
 /// empty.
-pub fn check_trust_store(keys: &Keys) -> Result<()> {
+pub(crate) fn check_trust_store(keys: &Keys) -> Result<()> {
     trust_store(keys).map(drop)
 }
 
 /// Warns about unusable trusted certificates, which would otherwise go unnoticed until a client is rejected.
-pub fn warn_of_unusable(trusted: &[CertificateDer<'_>]) {
+pub(crate) fn warn_of_unusable(trusted: &[CertificateDer<'_>]) {
     let algorithms = super::cryptography().signature_verification_algorithms.all;
     for der in trusted {
         match Certificate::parse(der).map(|certificate| algorithms::check_key(&certificate, algorithms)) {

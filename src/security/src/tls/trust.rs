@@ -17,7 +17,7 @@ use std::sync::Arc;
 const SUBJECTS_BYTES_MAX: usize = 32_000;
 
 #[derive(Debug)]
-pub struct Trust {
+pub(crate) struct Trust {
     anchors: Anchors,
     /// The CA names by which clients select a certificate. The list is empty if it is too large, and clients then send
     /// any.
@@ -29,7 +29,7 @@ pub struct Trust {
 }
 
 impl Trust {
-    pub fn new(certificates: &[CertificateDer<'static>], is_strict: bool) -> Trust {
+    pub(crate) fn new(certificates: &[CertificateDer<'static>], is_strict: bool) -> Trust {
         let subject = |der| Some(DistinguishedName::in_sequence(&Certificate::parse(der)?.subject));
         let mut subjects: Vec<_> = certificates.iter().filter_map(|der| subject(der)).collect();
         if subjects.iter().map(|subject| 2 + subject.as_ref().len()).sum::<usize>() > SUBJECTS_BYTES_MAX {
@@ -39,7 +39,7 @@ impl Trust {
         Trust { anchors: Anchors::new(certificates), subjects, algorithms, is_strict }
     }
 
-    pub fn verify(
+    pub(crate) fn verify(
         &self,
         own: &[u8],
         others: &[CertificateDer<'_>],

@@ -45,7 +45,7 @@ impl Accounts {
     }
 
     /// Whether delegation tokens are enabled on this node.
-    pub fn has_tokens(&self) -> bool {
+    pub(crate) fn has_tokens(&self) -> bool {
         !self.secret_key.is_empty()
     }
 

@@ -121,7 +121,7 @@ pub(super) struct ChannelBuilders {
 
 impl ChannelBuilders {
     /// Applies `resolved` as far as possible, and reuses the components that have not changed. Blocks.
-    pub fn next(&self, resolved: &ResolvedSettings<'_>, phase: Phase) -> (ChannelBuilders, Vec<Fault>) {
+    pub(super) fn next(&self, resolved: &ResolvedSettings<'_>, phase: Phase) -> (ChannelBuilders, Vec<Fault>) {
         let config = resolved.config;
         let mut change = Change { resolved, phase, faults: Vec::new() };
         let clear = Outbound { tls: Slot::Unused, sasl: Slot::Unused };
@@ -149,17 +149,17 @@ impl ChannelBuilders {
         (next, change.faults)
     }
 
-    pub fn has_listener(&self, name: &str) -> bool {
+    pub(crate) fn has_listener(&self, name: &str) -> bool {
         self.listeners.contains_key(name)
     }
 
     /// The names of all listeners, also those that take no connections.
-    pub fn names(&self) -> impl Iterator<Item = &str> {
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
         self.order.iter().map(String::as_str)
     }
 
     /// The guards of the listeners that take connections.
-    pub fn open(&self) -> HashMap<String, Arc<Guard>> {
+    pub(super) fn open(&self) -> HashMap<String, Arc<Guard>> {
         let guard = |inbound: &Inbound| {
             Some(Arc::new(Guard {
                 protocol: inbound.protocol?,
@@ -172,7 +172,7 @@ impl ChannelBuilders {
     }
 
     /// Whether controllers with these stores would trust each other on the listener `name`.
-    pub fn check_controllers_meet(&self, name: &str) -> Result<(), ConfigError> {
+    pub(super) fn check_controllers_meet(&self, name: &str) -> Result<(), ConfigError> {
         let both = self.listeners.get(name).and_then(|own| own.tls.made()).zip(self.to_controllers.tls.made());
         both.map_or(Ok(()), |((server, _), (client, _))| server.check_meets(client))
     }
@@ -196,7 +196,7 @@ impl ChannelBuilders {
 
 impl Outbound {
     /// Returns the credentials for outbound connections, or `None` if no connection may be opened.
-    pub fn credentials(&self) -> Option<Credentials> {
+    pub(super) fn credentials(&self) -> Option<Credentials> {
         Some(Credentials { tls: self.tls.open()?.map(|(client, _)| client), sasl: self.sasl.open()? })
     }
 }

@@ -4,10 +4,10 @@
 //! Owner: the metadata publisher changes it; connections read it. One thread retries the dynamic settings that could
 //! not be applied. Another reloads the Kubernetes Secrets that applied settings refer to.
 
-pub mod accounts;
+pub(crate) mod accounts;
 pub mod authorization;
 pub mod listeners;
-pub mod scrapers;
+pub(crate) mod scrapers;
 mod settings;
 
 use crate::peers::Dialer;

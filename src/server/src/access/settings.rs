@@ -23,7 +23,7 @@ pub(super) enum Component {
 
 impl Component {
     /// Returns the component of `listener` that the setting `key` affects.
-    pub fn of(listener: &str, key: &str) -> Option<Component> {
+    pub(super) fn of(listener: &str, key: &str) -> Option<Component> {
         let key = key.strip_prefix(&format!("listener.name.{}.", listener.to_lowercase())).unwrap_or(key);
         let is_of_logins = |key: &str| key.starts_with("sasl.") || key == "connections.max.reauth.ms";
         match key {
@@ -95,7 +95,7 @@ pub(super) struct RawSettings(Vec<(String, String)>);
 impl RawSettings {
     /// Collects the values of all components of all listeners, with the keys that say which listeners and providers
     /// there are.
-    pub fn of_all(config: &BrokerConfig) -> RawSettings {
+    pub(crate) fn of_all(config: &BrokerConfig) -> RawSettings {
         let is_general = |key: &str| {
             key == "listeners" || key == "listener.security.protocol.map" || key.starts_with("config.providers")
         };
@@ -122,7 +122,7 @@ pub(super) struct ResolvedSettings<'a> {
 
 impl<'a> ResolvedSettings<'a> {
     /// Collects the settings and resolves their variables. This call blocks.
-    pub fn new(config: &'a BrokerConfig, around: &Surroundings) -> ResolvedSettings<'a> {
+    pub(super) fn new(config: &'a BrokerConfig, around: &Surroundings) -> ResolvedSettings<'a> {
         let automatic = around.java.get(providers::AUTOMATIC);
         let places = Kubernetes::new(around, &around.java, RetryPolicy::Running);
         let mut set = BTreeMap::new();
@@ -148,17 +148,17 @@ impl<'a> ResolvedSettings<'a> {
         }
     }
 
-    pub fn raw_settings(&self, listener: &str, component: Component) -> RawSettings {
+    pub(crate) fn raw_settings(&self, listener: &str, component: Component) -> RawSettings {
         let own = self.config.settings.iter().filter(|(key, _)| Component::of(listener, key) == Some(component));
         RawSettings(own.map(|(key, setting)| (key.to_owned(), setting.value.clone())).collect())
     }
 
-    pub fn has_variables(&self, listener: &str, component: Component) -> bool {
+    pub(crate) fn has_variables(&self, listener: &str, component: Component) -> bool {
         self.looked_up.keys().any(|key| Component::of(listener, key) == Some(component))
     }
 
     /// Calls `make` with the settings of a listener, unless a variable of the component cannot be resolved.
-    pub fn make<T>(
+    pub(super) fn make<T>(
         &self,
         listener: &str,
         component: Component,

@@ -9,7 +9,7 @@ use ottla_diagnostics::{Cause, Spoken};
 use ottla_protocol::audit::error_message;
 use ottla_protocol::messages::ApiKey;
 
-pub fn wrong_protocol(connection: &ConnectionInfo, spoken: Spoken) -> Cause {
+pub(crate) fn wrong_protocol(connection: &ConnectionInfo, spoken: Spoken) -> Cause {
     // The mechanisms may have changed since the connection was accepted.
     let current = connection.node.security.of_listener(&connection.listener);
     let sasl = &current.as_ref().unwrap_or(&connection.guard).sasl;
@@ -22,7 +22,7 @@ pub fn wrong_protocol(connection: &ConnectionInfo, spoken: Spoken) -> Cause {
 }
 
 /// Returns the message that the response has for `error`, unless that is only the error's standard text.
-pub fn in_response(
+pub(crate) fn in_response(
     api: &Api,
     context: &RequestContext,
     reply: &Reply,
@@ -38,7 +38,7 @@ pub fn in_response(
 }
 
 /// Returns what the error means.
-pub fn of_error(context: &RequestContext, error: KafkaError) -> Cause {
+pub(crate) fn of_error(context: &RequestContext, error: KafkaError) -> Cause {
     use KafkaError::*;
     let config = &context.node().config;
     let chaos = context.node().testing.controls.as_ref().and_then(|controls| controls.chaos.as_ref());

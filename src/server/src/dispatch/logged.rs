@@ -32,7 +32,7 @@ const DELAYED: &str = "DELAYED";
 
 /// Why the node has closed a connection outside a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Closing<'a> {
+pub(crate) enum Closing<'a> {
     /// The credentials were not accepted. Each attempt is logged, for audits.
     FailedLogin,
     /// TLS or SASL failed before the credentials were checked. The string is Kafka's message, if it differs from the
@@ -42,7 +42,7 @@ pub enum Closing<'a> {
 }
 
 /// Runs `note` on a Produce or Fetch that has failed, and reports the request unless its tap will.
-pub fn failed_request(api: &'static Api, context: &RequestContext, reply: &Reply, note: impl FnOnce(&RequestContext)) {
+pub(crate) fn failed_request(api: &'static Api, context: &RequestContext, reply: &Reply, note: impl FnOnce(&RequestContext)) {
     if context.tap.is_some() {
         return note(context);
     }
@@ -54,7 +54,7 @@ pub fn failed_request(api: &'static Api, context: &RequestContext, reply: &Reply
     }
 }
 
-pub fn request(tap: &Tap, api: &'static Api, context: &RequestContext, reply: &Reply) {
+pub(crate) fn request(tap: &Tap, api: &'static Api, context: &RequestContext, reply: &Reply) {
     let node = context.node();
     // Scan a Metadata response only if requests are being watched. Its handler already records topic errors, and
     // partition errors do not justify visiting every partition.
@@ -166,7 +166,7 @@ fn report_failure(api: &Api, context: &RequestContext, reply: &Reply, seen: &mut
     text.map(|text| text.0)
 }
 
-pub fn connection(info: &ConnectionInfo, closing: Closing<'_>, cause: &Cause) {
+pub(crate) fn connection(info: &ConnectionInfo, closing: Closing<'_>, cause: &Cause) {
     let node = &info.node;
     let (error, kind) = match closing {
         Closing::FailedLogin | Closing::FailedHandshake(_) => (LOGIN_FAILED, "A login failed"),

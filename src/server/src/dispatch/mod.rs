@@ -79,7 +79,7 @@ pub(crate) fn find(apis: &'static [Api], header: &RequestHeader, connection: &Co
 
 /// Returns the memory for handling a request of `decoded_bytes`. `None` if that is more than the node has: hundreds of
 /// thousands of elements, which no client sends.
-pub fn memory_to_handle(info: &ConnectionInfo, decoded_bytes: usize) -> Option<usize> {
+pub(crate) fn memory_to_handle(info: &ConnectionInfo, decoded_bytes: usize) -> Option<usize> {
     let node = &info.node;
     let bytes = WORK_FACTOR.saturating_mul(decoded_bytes);
     (bytes <= node.budget.ceiling().max(2 * node.config.socket_request_max_bytes)).then_some(bytes)
@@ -163,7 +163,7 @@ impl Api {
 }
 
 /// The error for a caller that lacks a permission on the cluster.
-pub fn missing_permission(api: &str, operation: Operation, error: KafkaError) -> ApiError {
+pub(crate) fn missing_permission(api: &str, operation: Operation, error: KafkaError) -> ApiError {
     ApiError::new(error, format!("Request {api} needs {operation} permission."))
 }
 

@@ -26,14 +26,14 @@ const DELETE: i8 = 1;
 
 /// One resource of a request.
 #[derive(Debug)]
-pub struct Alteration {
+pub(super) struct Alteration {
     pub resource: ConfigResource,
     pub changes: Vec<RequestedChange>,
 }
 
 /// One key of a resource.
 #[derive(Debug)]
-pub struct RequestedChange {
+pub(super) struct RequestedChange {
     pub name: String,
     /// `AlterConfigOp.OpType`; always 0 (SET) in the older form.
     pub op: i8,
@@ -42,14 +42,14 @@ pub struct RequestedChange {
 
 /// Which of the two APIs asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Form {
+pub(super) enum Form {
     Incremental,
     /// A key that is not named goes back to its default.
     Complete,
 }
 
 /// Applies the changes, and returns the result for each resource.
-pub async fn alter(
+pub(super) async fn alter(
     context: &RequestContext,
     form: Form,
     alterations: Vec<Alteration>,

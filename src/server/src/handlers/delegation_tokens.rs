@@ -80,7 +80,7 @@ fn parties(context: &RequestContext, request: &CreateDelegationTokenRequest) -> 
 }
 
 /// Makes a broker's checks before it asks the controller for a token.
-pub fn check_creation(context: &RequestContext, request: &CreateDelegationTokenRequest) -> Result<(), KafkaError> {
+pub(crate) fn check_creation(context: &RequestContext, request: &CreateDelegationTokenRequest) -> Result<(), KafkaError> {
     let (caller, owner, renewers) = parties(context, request);
     requester(context)?;
     if owner != caller {

@@ -23,7 +23,7 @@ pub(super) struct DescribedGroups {
 
 impl DescribedGroups {
     /// Encodes and adds a group. `alone` is a response that contains only this group.
-    pub fn add(&mut self, alone: &impl Encodable, version: i16, is_denied: bool) {
+    pub(super) fn add(&mut self, alone: &impl Encodable, version: i16, is_denied: bool) {
         let mut bytes = BytesMut::new();
         if let Err(error) = alone.encode(&mut bytes, version) {
             self.failure = Some(error.to_string());

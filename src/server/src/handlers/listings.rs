@@ -19,7 +19,7 @@ use std::time::Duration;
 const QUEUE_TIME_MAX: Duration = Duration::from_secs(20);
 
 /// The APIs with such responses. Carrying one of them out twice does no harm.
-pub const KEYS: [i16; 11] = [
+pub(crate) const KEYS: [i16; 11] = [
     ApiKey::Metadata as i16,
     ApiKey::ListGroups as i16,
     ApiKey::DescribeAcls as i16,
@@ -46,7 +46,7 @@ pub(super) fn start(
     }
 }
 
-pub async fn respond(
+pub(crate) async fn respond(
     handle: fn(RequestContext, Bytes) -> HandlerFuture,
     context: RequestContext,
     body: Bytes,

@@ -18,7 +18,7 @@ pub(super) const EXCEEDED: &str = "The throttling quota has been exceeded.";
 
 /// One request's use of the quota of mutations.
 #[derive(Debug)]
-pub struct Mutations<'a> {
+pub(crate) struct Mutations<'a> {
     context: &'a RequestContext,
     is_strict: bool,
     throttle_ms: i32,
@@ -28,14 +28,14 @@ pub struct Mutations<'a> {
 impl<'a> Mutations<'a> {
     /// Returns `None` if no quota is set. From version `strict_since` on, mutations above the quota are rejected. Older
     /// versions are applied and then throttled.
-    pub fn of(context: &'a RequestContext, strict_since: i16) -> Option<Mutations<'a>> {
+    pub(crate) fn of(context: &'a RequestContext, strict_since: i16) -> Option<Mutations<'a>> {
         let is_strict = context.version() >= strict_since;
         let is_enabled = context.node().quotas.controller_mutation.is_enabled();
         is_enabled.then_some(Mutations { context, is_strict, throttle_ms: 0, recorded_ms: 0 })
     }
 
     /// Counts partitions that are to be made or removed.
-    pub fn record(&mut self, partitions: usize) -> Result<(), ApiError> {
+    pub(crate) fn record(&mut self, partitions: usize) -> Result<(), ApiError> {
         let quota = &self.context.node().quotas.controller_mutation;
         let throttle_ms = if self.is_strict {
             quota.record(self.context.client(), partitions as f64)
@@ -54,7 +54,7 @@ impl<'a> Mutations<'a> {
 
     /// Splits topics to auto-create into those that the quota allows and the rest. The client is not told, and does not
     /// wait.
-    pub async fn affordable(context: &RequestContext, names: Vec<String>) -> (Vec<String>, Vec<String>) {
+    pub(crate) async fn affordable(context: &RequestContext, names: Vec<String>) -> (Vec<String>, Vec<String>) {
         if Mutations::of(context, 0).is_none() {
             return (names, Vec::new());
         }
@@ -65,7 +65,7 @@ impl<'a> Mutations<'a> {
     }
 
     /// Charges automatically created topics to the quota, and returns the names of those that exceed it.
-    pub async fn unaffordable(context: &RequestContext, topics: Vec<CreatableTopic>) -> BTreeSet<String> {
+    pub(crate) async fn unaffordable(context: &RequestContext, topics: Vec<CreatableTopic>) -> BTreeSet<String> {
         // Kafka's controllers count such topics themselves.
         let quota = Mutations::of(context, 0).filter(|_| !context.node().controller.is_kafka());
         let Some(mut quota) = quota else { return BTreeSet::new() };
@@ -95,7 +95,7 @@ impl<'a> Mutations<'a> {
     }
 
     /// Mutes the connection, and returns the remaining throttle time.
-    pub fn throttle(self) -> i32 {
+    pub(crate) fn throttle(self) -> i32 {
         let passed = self.context.node().clock.now().mono_ms.saturating_sub(self.recorded_ms);
         let left = self.throttle_ms.saturating_sub(i32::try_from(passed).unwrap_or(i32::MAX)).max(0);
         self.context.throttle(left);

@@ -21,7 +21,7 @@ fn default_message(error: &ApiError) -> Option<StrBytes> {
 macro_rules! plain {
     ($($name:ident: $request:ty => $response:ident $(, $text:ident)?;)*) => {$(
         #[allow(clippy::field_reassign_with_default, reason = "most of these types cannot be written out")]
-        pub fn $name(_: &RequestContext, _: $request, error: ApiError) -> $response {
+        pub(crate) fn $name(_: &RequestContext, _: $request, error: ApiError) -> $response {
             let mut response = $response::default();
             response.error_code = error.error.code();
             $(response.error_message = $text(&error);)?
@@ -49,11 +49,11 @@ plain! {
     update_raft_voter: UpdateRaftVoterRequest => UpdateRaftVoterResponse;
 }
 
-pub fn envelope(_: &RequestContext, _: EnvelopeRequest, error: ApiError) -> EnvelopeResponse {
+pub(crate) fn envelope(_: &RequestContext, _: EnvelopeRequest, error: ApiError) -> EnvelopeResponse {
     EnvelopeResponse::default().with_error_code(error.error.code()).with_response_data(None)
 }
 
-pub fn create_topics(request: &CreateTopicsRequest, error: &ApiError) -> CreateTopicsResponse {
+pub(crate) fn create_topics(request: &CreateTopicsRequest, error: &ApiError) -> CreateTopicsResponse {
     let each = create_topics_response::CreatableTopicResult::default()
         .with_error_code(error.error.code())
         .with_error_message(own_message(error));
@@ -61,20 +61,20 @@ pub fn create_topics(request: &CreateTopicsRequest, error: &ApiError) -> CreateT
     CreateTopicsResponse::default().with_topics(topics.collect())
 }
 
-pub fn delete_topics(request: DeleteTopicsRequest, code: i16) -> DeleteTopicsResponse {
+pub(crate) fn delete_topics(request: DeleteTopicsRequest, code: i16) -> DeleteTopicsResponse {
     let each = delete_topics_response::DeletableTopicResult::default().with_error_code(code);
     let by_name = request.topic_names.into_iter().map(|name| each.clone().with_name(Some(name)));
     let by_state = request.topics.into_iter().map(|it| each.clone().with_name(it.name).with_topic_id(it.topic_id));
     DeleteTopicsResponse::default().with_responses(by_name.chain(by_state).collect())
 }
 
-pub fn create_partitions(request: CreatePartitionsRequest, code: i16) -> CreatePartitionsResponse {
+pub(crate) fn create_partitions(request: CreatePartitionsRequest, code: i16) -> CreatePartitionsResponse {
     let each = create_partitions_response::CreatePartitionsTopicResult::default().with_error_code(code);
     let topics = request.topics.into_iter().map(|topic| each.clone().with_name(topic.name));
     CreatePartitionsResponse::default().with_results(topics.collect())
 }
 
-pub fn describe_log_dirs(
+pub(crate) fn describe_log_dirs(
     context: &RequestContext,
     _: DescribeLogDirsRequest,
     error: ApiError,
@@ -85,7 +85,7 @@ pub fn describe_log_dirs(
     }
 }
 
-pub fn describe_client_quotas(
+pub(crate) fn describe_client_quotas(
     _: &RequestContext,
     _: DescribeClientQuotasRequest,
     error: ApiError,
@@ -96,21 +96,21 @@ pub fn describe_client_quotas(
         .with_entries(None)
 }
 
-pub fn create_acls(_: &RequestContext, request: CreateAclsRequest, error: ApiError) -> CreateAclsResponse {
+pub(crate) fn create_acls(_: &RequestContext, request: CreateAclsRequest, error: ApiError) -> CreateAclsResponse {
     let result = create_acls_response::AclCreationResult::default()
         .with_error_code(error.error.code())
         .with_error_message(own_message(&error));
     CreateAclsResponse::default().with_results(vec![result; request.creations.len()])
 }
 
-pub fn delete_acls(_: &RequestContext, request: DeleteAclsRequest, error: ApiError) -> DeleteAclsResponse {
+pub(crate) fn delete_acls(_: &RequestContext, request: DeleteAclsRequest, error: ApiError) -> DeleteAclsResponse {
     let result = delete_acls_response::DeleteAclsFilterResult::default()
         .with_error_code(error.error.code())
         .with_error_message(own_message(&error));
     DeleteAclsResponse::default().with_filter_results(vec![result; request.filters.len()])
 }
 
-pub fn alter_client_quotas(
+pub(crate) fn alter_client_quotas(
     _: &RequestContext,
     request: AlterClientQuotasRequest,
     error: ApiError,
@@ -128,7 +128,7 @@ pub fn alter_client_quotas(
     AlterClientQuotasResponse::default().with_entries(entries.collect())
 }
 
-pub fn describe_user_scram_credentials(
+pub(crate) fn describe_user_scram_credentials(
     context: &RequestContext,
     request: DescribeUserScramCredentialsRequest,
     error: ApiError,
@@ -142,7 +142,7 @@ pub fn describe_user_scram_credentials(
     response.with_results(vec![each; request.users.map_or(0, |users| users.len())])
 }
 
-pub fn alter_user_scram_credentials(
+pub(crate) fn alter_user_scram_credentials(
     _: &RequestContext,
     request: AlterUserScramCredentialsRequest,
     error: ApiError,
@@ -159,7 +159,7 @@ pub fn alter_user_scram_credentials(
         .with_results(users.into_iter().map(|user| each.clone().with_user(user)).collect())
 }
 
-pub fn alter_replica_log_dirs(
+pub(crate) fn alter_replica_log_dirs(
     _: &RequestContext,
     request: AlterReplicaLogDirsRequest,
     error: ApiError,
@@ -175,7 +175,7 @@ pub fn alter_replica_log_dirs(
     AlterReplicaLogDirsResponse::default().with_results(topics.collect())
 }
 
-pub fn elect_leaders(context: &RequestContext, request: ElectLeadersRequest, error: ApiError) -> ElectLeadersResponse {
+pub(crate) fn elect_leaders(context: &RequestContext, request: ElectLeadersRequest, error: ApiError) -> ElectLeadersResponse {
     use elect_leaders_response::{PartitionResult, ReplicaElectionResult as Topic};
     let each = PartitionResult::default().with_error_code(error.error.code()).with_error_message(own_message(&error));
     let partition = |index| each.clone().with_partition_id(index);
@@ -187,7 +187,7 @@ pub fn elect_leaders(context: &RequestContext, request: ElectLeadersRequest, err
     ElectLeadersResponse::default().with_error_code(code).with_replica_election_results(topics.collect())
 }
 
-pub fn alter_partition_reassignments(
+pub(crate) fn alter_partition_reassignments(
     _: &RequestContext,
     request: AlterPartitionReassignmentsRequest,
     error: ApiError,
@@ -204,7 +204,7 @@ pub fn alter_partition_reassignments(
     response.with_error_code(each.error_code).with_error_message(each.error_message)
 }
 
-pub fn list_partition_reassignments(
+pub(crate) fn list_partition_reassignments(
     _: &RequestContext,
     request: ListPartitionReassignmentsRequest,
     error: ApiError,

@@ -20,7 +20,7 @@ use ottla_registry::call::Call;
 use ottla_registry::errors::Code;
 
 /// This API is not in the registry of APIs, whose entries are advertised.
-pub static API: Api = Api {
+pub(crate) static API: Api = Api {
     key: PEER,
     name: "SchemaCall",
     min: 0,

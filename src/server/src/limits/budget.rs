@@ -97,7 +97,7 @@ impl Budget {
 
     /// Whether at least half is free. Reading ahead and pipelining stop otherwise, which leaves the other half to the
     /// first request of each connection.
-    pub fn has_headroom(&self) -> bool {
+    pub(crate) fn has_headroom(&self) -> bool {
         self.used() <= self.limit / 2
     }
 
@@ -237,7 +237,7 @@ impl Reservation {
     }
 
     /// Whether any reservation is waiting for bytes from the same budget. After a stall, the waiters may be on disk.
-    pub fn is_waited_for(&self) -> bool {
+    pub(crate) fn is_waited_for(&self) -> bool {
         self.budget.waiting() > 0 || self.budget.has_recent_stall()
     }
 
@@ -294,7 +294,7 @@ impl Reservation {
     }
 
     /// Gives back all but `n` bytes.
-    pub fn shrink_to(&mut self, n: usize) {
+    pub(crate) fn shrink_to(&mut self, n: usize) {
         if n < self.held {
             let back = self.held - n;
             self.held = n;
@@ -327,7 +327,7 @@ impl RequestMemory {
     }
 
     /// See [`Reservation::shrink_to`].
-    pub fn shrink_to(&self, bytes: usize) {
+    pub(crate) fn shrink_to(&self, bytes: usize) {
         self.0.lock().shrink_to(bytes);
     }
 

@@ -181,7 +181,7 @@ impl Activity {
     }
 
     /// Records a read or write.
-    pub fn touch(&self, now: Instant) {
+    pub(crate) fn touch(&self, now: Instant) {
         let since = now.duration_since(self.opened).as_nanos();
         self.last.store(u64::try_from(since).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
@@ -295,7 +295,7 @@ impl ConnectionCounts {
 
     /// Checks a new connection against the rate quota of `ip`. If that is exceeded, returns how long to hold the
     /// connection unread before closing it (`recordIpConnectionMaybeThrottle`).
-    pub fn throttled_by_quota(self: &Arc<Self>, ip: IpAddr, now_ms: u64) -> Option<Held> {
+    pub(crate) fn throttled_by_quota(self: &Arc<Self>, ip: IpAddr, now_ms: u64) -> Option<Held> {
         let mut state = self.state.lock();
         let State { limits, ip_quota, quota_of_ip, rate_by_ip, held, .. } = &mut *state;
         let limit = quota_of_ip.get(&ip).copied().or(*ip_quota).filter(|limit| *limit != f64::from(UNLIMITED))?;
@@ -323,7 +323,7 @@ impl ConnectionCounts {
     }
 
     /// Returns the maximum number of connections from `ip`.
-    pub fn limit_of(&self, ip: IpAddr) -> usize {
+    pub(crate) fn limit_of(&self, ip: IpAddr) -> usize {
         self.state.lock().limits.of_ip(ip)
     }
 
@@ -355,7 +355,7 @@ impl ConnectionCounts {
 
     /// Returns a slot for an accepted connection. Blocks the listener while it or the node is at its limit
     /// (`ConnectionQuotas.waitForConnectionSlot`). Returns `None` if the client's address is at its limit.
-    pub async fn open_slot(self: &Arc<Self>, listener: &Arc<str>, ip: IpAddr) -> Option<Slot> {
+    pub(crate) async fn open_slot(self: &Arc<Self>, listener: &Arc<str>, ip: IpAddr) -> Option<Slot> {
         loop {
             let freed = self.freed.notified();
             {

@@ -6,7 +6,7 @@ pub mod budget;
 pub mod connection_limits;
 pub mod disk_reads;
 pub mod quotas;
-pub mod unauthenticated;
+pub(crate) mod unauthenticated;
 pub mod waits;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -27,6 +27,6 @@ pub fn cores() -> usize {
 }
 
 /// How many long computations of one kind may run at once. Each may take much memory, so there is an upper limit.
-pub fn long_computations_max() -> usize {
+pub(crate) fn long_computations_max() -> usize {
     (cores() / 2).clamp(2, 16)
 }

@@ -52,17 +52,17 @@ impl Quota {
     }
 
     /// Like [`Quota::record`], but records the usage even if the quota is exhausted.
-    pub fn record_permissively(&self, client: Client<'_>, value: f64) -> i32 {
+    pub(crate) fn record_permissively(&self, client: Client<'_>, value: f64) -> i32 {
         self.count(client, Usage::RecordPermissively(value))
     }
 
     /// Subtracts usage that was recorded earlier.
-    pub fn unrecord(&self, client: Client<'_>, value: f64) {
+    pub(crate) fn unrecord(&self, client: Client<'_>, value: f64) {
         self.record_permissively(client, -value);
     }
 
     /// Returns the most that a client may use at once without exceeding its quota.
-    pub fn max_in_window(&self, client: Client<'_>) -> f64 {
+    pub(crate) fn max_in_window(&self, client: Client<'_>) -> f64 {
         if self.is_enabled() { self.quotas.read().max_in_window(client.user, client.id) } else { f64::MAX }
     }
 

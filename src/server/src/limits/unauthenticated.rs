@@ -66,7 +66,7 @@ impl UnauthenticatedPool {
     }
 
     /// Runs a handshake. Each of its steps waits for a turn, and lets other tasks go first.
-    pub async fn in_turns<F: Future>(&self, handshake: F) -> F::Output {
+    pub(crate) async fn in_turns<F: Future>(&self, handshake: F) -> F::Output {
         let mut handshake = pin!(handshake);
         loop {
             let mut turn = Some(self.turns.acquire().await);
@@ -85,7 +85,7 @@ impl UnauthenticatedPool {
 
 impl Unauthenticated {
     /// Counts `count` received bytes, and evicts the oldest connections while the pool is over its bound.
-    pub fn received(&self, count: usize) {
+    pub(crate) fn received(&self, count: usize) {
         let Usage { all, bytes } = &mut *self.pool.usage.lock();
         let (own, _) = all.entry(self.number).or_insert_with(|| (0, Arc::clone(&self.evicted)));
         let more = GROWTH * count + if *own == 0 { CONNECTION_BYTES } else { 0 };
@@ -107,7 +107,7 @@ impl Unauthenticated {
 
     /// Returns when the connection is evicted or its time is over. Unless it has authenticated, it is then to be
     /// closed.
-    pub async fn is_overdue(&self) {
+    pub(crate) async fn is_overdue(&self) {
         // A time-out and an eviction mean the same.
         let _ = time::timeout(TIME_MAX, self.evicted.notified()).await;
     }

@@ -23,7 +23,7 @@ use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 
 /// Serves one connection until it ends.
-pub async fn serve(stream: TcpStream, info: &Arc<ConnectionInfo>) -> Closed {
+pub(super) async fn serve(stream: TcpStream, info: &Arc<ConnectionInfo>) -> Closed {
     let overdue = async {
         if let Some(unauthenticated) = &info.unauthenticated {
             unauthenticated.is_overdue().await;

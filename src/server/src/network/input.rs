@@ -25,7 +25,7 @@ use crate::request::context::PRODUCE_KEY;
 
 /// The size of a read when no large frame is under way. A request with one full batch of a producer's default size, 16
 /// KiB, fits, so that it takes one read.
-pub const READ_CHUNK: usize = 20 * 1024;
+pub(crate) const READ_CHUNK: usize = 20 * 1024;
 /// The size prefix of a frame, and its API key, which selects the budget.
 const HEAD_BYTES: usize = 6;
 /// The read size while Produces are pipelined. The batches of one read are appended in one write.
@@ -44,7 +44,7 @@ const LOW_WATER_STEP: usize = 32 * 1024;
 const LOW_WATER_MARGIN: usize = 20 * 1024;
 /// A request up to this size, counting its frame and its decoded form, needs no reservation if no other is in flight on
 /// its connection.
-pub const FREE_BYTES: usize = 32 * 1024;
+pub(crate) const FREE_BYTES: usize = 32 * 1024;
 
 thread_local! {
     /// The worker's read-ahead buffer. One connection at a time borrows it, within one poll.
@@ -55,7 +55,7 @@ thread_local! {
 
 /// The size of a frame is negative or above the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FrameSize(pub i32);
+pub(super) struct FrameSize(pub i32);
 
 /// The state of a frame's memory reservation.
 enum Memory {
@@ -81,7 +81,7 @@ enum OnStall {
 }
 
 /// A connection's read buffer.
-pub struct Input {
+pub(crate) struct Input {
     bytes: BytesMut,
     /// Bytes that were put into the allocation of `bytes`, those of frames that were split off included.
     allocated: usize,
@@ -107,7 +107,7 @@ pub struct Input {
 }
 
 impl Input {
-    pub fn new(frame_bytes_max: usize, spill_file: &Arc<SpillFile>) -> Input {
+    pub(crate) fn new(frame_bytes_max: usize, spill_file: &Arc<SpillFile>) -> Input {
         Input {
             bytes: BytesMut::new(),
             allocated: 0,
@@ -125,7 +125,7 @@ impl Input {
     }
 
     /// Sets the limit, which applies to the frame at the head too.
-    pub fn set_frame_bytes_max(&mut self, bytes: usize) {
+    pub(crate) fn set_frame_bytes_max(&mut self, bytes: usize) {
         self.frame_bytes_max = bytes;
     }
 
@@ -134,7 +134,7 @@ impl Input {
     }
 
     /// Returns the length of the next frame, if it has arrived completely.
-    pub fn complete_frame(&self) -> Result<Option<usize>, FrameSize> {
+    pub(crate) fn complete_frame(&self) -> Result<Option<usize>, FrameSize> {
         match self.announced()? {
             Some(len) if self.bytes.len() >= 4 + len => Ok(Some(len)),
             _ => Ok(None),
@@ -151,12 +151,12 @@ impl Input {
     }
 
     /// Returns the API key of the next frame, which may be incomplete.
-    pub fn next_key(&self) -> Option<i16> {
+    pub(crate) fn next_key(&self) -> Option<i16> {
         self.bytes.get(4..6).and_then(|key| key.first_chunk()).map(|key| i16::from_be_bytes(*key))
     }
 
     /// Takes the complete frame at the head, without its size.
-    pub fn take_frame(&mut self, frame_bytes: usize) -> Bytes {
+    pub(crate) fn take_frame(&mut self, frame_bytes: usize) -> Bytes {
         self.expected = self.expected.max(frame_bytes.saturating_mul(2)).min(EXPECTED_MAX);
         self.on_stall = OnStall::Spill;
         self.bytes.advance(4);
@@ -182,7 +182,7 @@ impl Input {
     /// Reads once from `stream`. Also returns `Pending` while it waits for memory. `may_start` says that the next frame
     /// can start immediately. Otherwise only a little is read, to detect a closed connection. The next frame is charged
     /// to `budget`, and read-ahead to `produces`.
-    pub fn poll_read(
+    pub(crate) fn poll_read(
         &mut self,
         stream: &mut Transport,
         may_start: bool,
@@ -309,7 +309,7 @@ impl Input {
     }
 
     /// Continues a spilled frame that waits for the disk or for memory. Returns whether that wait has ended.
-    pub fn poll_spill(&mut self, cx: &mut Context<'_>) -> io::Result<bool> {
+    pub(crate) fn poll_spill(&mut self, cx: &mut Context<'_>) -> io::Result<bool> {
         let Some(Spill::Waiting(waiting)) = &mut self.spill else { return Ok(false) };
         let Poll::Ready(stored) = waiting.as_mut().poll(cx) else { return Ok(false) };
         self.spill = None;
@@ -326,13 +326,13 @@ impl Input {
     }
 
     /// Whether the next frame is on disk, and waits only for its peer.
-    pub fn is_receiving_to_disk(&self) -> bool {
+    pub(crate) fn is_receiving_to_disk(&self) -> bool {
         matches!(self.spill, Some(Spill::Receiving(_)))
     }
 
     /// Sets the low-water mark so that the task wakes for large parts of an expected frame, not for each packet or TLS
     /// record. Call this when a read is pending.
-    pub fn adjust_low_water(&mut self, stream: &Transport) -> io::Result<()> {
+    pub(crate) fn adjust_low_water(&mut self, stream: &Transport) -> io::Result<()> {
         let len = self.announced().ok().flatten().map(|len| 4 + len).filter(|len| *len <= self.expected);
         let low_water = low_water_for(len.unwrap_or(0).saturating_sub(self.bytes.len()));
         if std::mem::replace(&mut self.low_water, low_water) == low_water {
@@ -343,7 +343,7 @@ impl Input {
 
     /// Resets the low-water mark, and returns how many unread bytes had arrived below it. The rest of their frame is
     /// read as it arrives.
-    pub fn drop_low_water(&mut self, stream: &Transport) -> io::Result<usize> {
+    pub(crate) fn drop_low_water(&mut self, stream: &Transport) -> io::Result<usize> {
         if self.low_water == 1 {
             return Ok(0);
         }
@@ -377,7 +377,7 @@ impl Input {
     }
 
     /// Copies the unparsed bytes out of the worker's large buffer and returns it. Call this before the task waits.
-    pub fn give_back_large_buffer(&mut self) {
+    pub(crate) fn give_back_large_buffer(&mut self) {
         if self.reads_ahead {
             self.reads_ahead = false;
             self.allocated = self.bytes.len();
@@ -401,7 +401,7 @@ impl Input {
     }
 
     /// Grows the reservation of the last frame taken to `wanted` bytes of `budget`, and returns it.
-    pub fn poll_reservation(
+    pub(crate) fn poll_reservation(
         &mut self,
         wanted: usize,
         budget: &Arc<Budget>,
@@ -417,23 +417,23 @@ impl Input {
     }
 
     /// Whether the next frame holds or is waiting for a reservation, or has disk space in its place.
-    pub fn has_reservation(&self) -> bool {
+    pub(crate) fn has_reservation(&self) -> bool {
         !matches!(self.memory, Memory::None) || self.spill.is_some()
     }
 
     /// Whether a complete frame lies in memory that was reserved for reading ahead.
-    pub fn has_frame_read_ahead(&self) -> bool {
+    pub(crate) fn has_frame_read_ahead(&self) -> bool {
         self.ahead.is_some() && matches!(self.complete_frame(), Ok(Some(_)))
     }
 
     /// Releases the reservation of the last frame taken.
-    pub fn release(&mut self) {
+    pub(crate) fn release(&mut self) {
         self.memory = Memory::None;
     }
 
     /// Takes the memory that the next frame was waiting for, without reading. Otherwise the budget would grant it to a
     /// future that nobody polls, and [`Input::held`] would not report it.
-    pub fn poll_granted(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn poll_granted(&mut self, cx: &mut Context<'_>) {
         if let Memory::Growing(growing) = &mut self.memory
             && let Poll::Ready(reservation) = growing.as_mut().poll(cx)
         {
@@ -475,7 +475,7 @@ impl Input {
 
     /// Returns an unfinished frame's reserved bytes and its reservation. Returns `None` if it has none, and while
     /// this connection is itself waiting for memory.
-    pub fn held(&self) -> Option<(usize, &Reservation)> {
+    pub(crate) fn held(&self) -> Option<(usize, &Reservation)> {
         let reading = match &self.memory {
             Memory::Held(reading) => Some(reading),
             Memory::None => None,

@@ -68,7 +68,7 @@ fn canonical(address: SocketAddr) -> SocketAddr {
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Accepts on `listener` until `stop` turns true.
-pub async fn accept_loop(
+pub(crate) async fn accept_loop(
     listener: TcpListener,
     name: Arc<str>,
     apis: &'static [Api],

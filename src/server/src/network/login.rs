@@ -40,7 +40,7 @@ const KEYTAB_WAIT_MAX: Duration = Duration::from_secs(1);
 const DECODED_BYTES_MAX: usize = 16 * 1024;
 
 #[derive(Debug)]
-pub enum Taken {
+pub(super) enum Taken {
     /// The frame is an ordinary request.
     Request,
     Respond(Reply),
@@ -55,7 +55,7 @@ pub enum Taken {
     Expired,
 }
 
-pub struct AwaitedReply(pub HandlerFuture);
+pub(super) struct AwaitedReply(pub HandlerFuture);
 
 impl std::fmt::Debug for AwaitedReply {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -83,7 +83,7 @@ impl From<String> for Failure {
 }
 
 #[derive(Debug)]
-pub struct Login {
+pub(crate) struct Login {
     /// The listener's settings at the last handshake.
     server: Arc<sasl::Server>,
     stage: Stage,
@@ -165,7 +165,7 @@ fn message_of(frame: &Bytes, is_bare: bool, info: &Arc<ConnectionInfo>) -> Optio
 }
 
 impl Login {
-    pub fn new(server: Arc<sasl::Server>) -> Login {
+    pub(crate) fn new(server: Arc<sasl::Server>) -> Login {
         Login {
             server,
             stage: Stage::Handshake { may_ask_versions: true },
@@ -177,11 +177,11 @@ impl Login {
     }
 
     /// Returns the frame size limit, if the authentication state makes it lower than usual.
-    pub fn frame_bytes_max(&self) -> Option<usize> {
+    pub(crate) fn frame_bytes_max(&self) -> Option<usize> {
         (!matches!(self.stage, Stage::Done)).then_some(self.server.frame_bytes_max)
     }
 
-    pub fn take(&mut self, frame: &Bytes, info: &Arc<ConnectionInfo>) -> Taken {
+    pub(crate) fn take(&mut self, frame: &Bytes, info: &Arc<ConnectionInfo>) -> Taken {
         let is_of = |key: i16| frame.starts_with(&key.to_be_bytes());
         if self.postponed.is_some() {
             return unexpected();
@@ -258,7 +258,7 @@ impl Login {
     }
 
     /// Handles the postponed frame, if any. The request to the identity provider must have finished.
-    pub fn resume(&mut self, info: &Arc<ConnectionInfo>) -> Option<Taken> {
+    pub(crate) fn resume(&mut self, info: &Arc<ConnectionInfo>) -> Option<Taken> {
         let frame = self.postponed.take()?;
         Some(self.take(&frame, info))
     }

@@ -13,20 +13,20 @@ use std::sync::atomic::Ordering;
 
 /// A request whose processing time is measured for a request quota.
 #[derive(Debug)]
-pub struct Timed {
+pub(crate) struct Timed {
     context: RequestContext,
     spent: Arc<Spent>,
 }
 
 impl Timed {
     /// Starts timing a request. Returns `None` if no request quota is configured.
-    pub fn of(context: &RequestContext) -> Option<Box<Timed>> {
+    pub(crate) fn of(context: &RequestContext) -> Option<Box<Timed>> {
         let spent = context.spent.as_ref()?;
         Some(Box::new(Timed { context: context.clone(), spent: Arc::clone(spent) }))
     }
 
     /// Runs a part of the request, and adds its duration if the request is timed.
-    pub fn measure<R>(timed: &mut Option<Box<Timed>>, f: impl FnOnce() -> R) -> R {
+    pub(crate) fn measure<R>(timed: &mut Option<Box<Timed>>, f: impl FnOnce() -> R) -> R {
         match timed {
             None => f(),
             Some(timed) => timed.spent.measure(f),
@@ -34,7 +34,7 @@ impl Timed {
     }
 
     /// Charges the request to its quota, and writes the throttle time into `reply`.
-    pub fn settle(self, reply: &mut Reply) {
+    pub(crate) fn settle(self, reply: &mut Reply) {
         // With acks=0 there is no response to carry the throttle time.
         if matches!(reply, Reply::Nothing | Reply::Close(_)) {
             return;
@@ -60,7 +60,7 @@ impl Timed {
 
 /// A request that will be counted in the node's metrics when its response is ready.
 #[derive(Debug)]
-pub struct Counted {
+pub(crate) struct Counted {
     api: &'static Api,
     version: i16,
     received_ms: u64,
@@ -68,12 +68,12 @@ pub struct Counted {
 
 impl Counted {
     /// Starts tracking a request. Returns `None` if the metrics are not exposed.
-    pub fn of(context: &RequestContext, api: &'static Api) -> Option<Counted> {
+    pub(crate) fn of(context: &RequestContext, api: &'static Api) -> Option<Counted> {
         let is_shown = context.node().metrics.is_shown;
         is_shown.then(|| Counted { api, version: context.version(), received_ms: context.received.mono_ms })
     }
 
-    pub fn on_response(self, connection: &ConnectionInfo, reply: &Reply) {
+    pub(crate) fn on_response(self, connection: &ConnectionInfo, reply: &Reply) {
         let node = &connection.node;
         let ms = self.received_ms..node.clock.now().mono_ms;
         node.metrics.on_response(self.api.name, self.version, ms.clone());

@@ -13,7 +13,7 @@ use ottla_protocol::messages::ApiVersionsResponse;
 use ottla_protocol::messages::api_versions_response::ApiVersion;
 
 /// Finds the API of a request.
-pub fn find(header: &RequestHeader, connection: &ConnectionInfo) -> Found {
+pub(crate) fn find(header: &RequestHeader, connection: &ConnectionInfo) -> Found {
     match header.api_key {
         PEER if connection.is_controller => Found::Api(&handlers::peer::API),
         PEER => Found::Api(&handlers::schema_call::API),
@@ -22,7 +22,7 @@ pub fn find(header: &RequestHeader, connection: &ConnectionInfo) -> Found {
 }
 
 /// The response to an ApiVersions request of an unknown version: version 0, error 35, ApiVersions' own range (KIP-511).
-pub fn api_versions_fallback(header: &RequestHeader, connection: &ConnectionInfo) -> Reply {
+pub(crate) fn api_versions_fallback(header: &RequestHeader, connection: &ConnectionInfo) -> Reply {
     let (min_version, max_version) =
         handlers::api_versions::API.advertised(connection.as_version()).unwrap_or_default();
     let api_keys = vec![ApiVersion { api_key: API_VERSIONS_KEY, min_version, max_version }];

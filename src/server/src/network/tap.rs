@@ -9,14 +9,14 @@ use crate::dispatch::logged;
 use crate::request::context::{API_VERSIONS_KEY, Api, RequestContext};
 use crate::request::reply::{HandlerFuture, Reply};
 use crate::testing::state::controls::{Effect, Fault};
-pub use crate::testing::state::faults::{FaultTarget, Tap};
+pub(crate) use crate::testing::state::faults::Tap;
 use bytes::Bytes;
 use ottla_net::time;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// Starts a request in place of [`Api::start`].
-pub fn start(api: &'static Api, mut context: RequestContext, body: Bytes) -> HandlerFuture {
+pub(crate) fn start(api: &'static Api, mut context: RequestContext, body: Bytes) -> HandlerFuture {
     if context.connection.is_of_node() {
         return api.start(context, body);
     }

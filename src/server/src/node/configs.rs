@@ -72,13 +72,13 @@ pub fn group(config: &NodeConfig, image: &MetadataImage, name: &str) -> Result<V
 }
 
 /// Describes every setting of a client metrics subscription.
-pub fn client_metrics(image: &MetadataImage, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
+pub(crate) fn client_metrics(image: &MetadataImage, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
     let overrides = map(image.configs(&ConfigResource::new(ConfigResource::CLIENT_METRICS, name)));
     describe::client_metrics(&overrides).map_err(invalid)
 }
 
 /// Every logger of this process with its level. Types are not reported, as in Kafka.
-pub fn broker_loggers() -> Vec<DescribedConfig> {
+pub(crate) fn broker_loggers() -> Vec<DescribedConfig> {
     let described = |(name, level): (String, Level)| DescribedConfig {
         name,
         value: Some(level.name().to_owned()),
@@ -92,7 +92,7 @@ pub fn broker_loggers() -> Vec<DescribedConfig> {
 }
 
 /// `ConfigResource.Type` by its number, as Java prints it.
-pub fn resource_type_name(id: i8) -> &'static str {
+pub(crate) fn resource_type_name(id: i8) -> &'static str {
     match id {
         2 => "TOPIC",
         4 => "BROKER",

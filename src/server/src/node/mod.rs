@@ -13,7 +13,7 @@ pub mod lifecycle;
 pub mod memory;
 pub mod progress;
 pub mod redpanda;
-pub mod schema_verdicts;
+pub(crate) mod schema_verdicts;
 pub mod shares;
 pub mod spill_file;
 mod streams_topics;
@@ -109,7 +109,7 @@ impl Node {
 
     /// Whether somebody watches the requests of clients: the test controls, the web UI, or the request logger.
     #[inline]
-    pub fn is_tapped(&self) -> bool {
+    pub(crate) fn is_tapped(&self) -> bool {
         self.testing.controls.is_some() || self.testing.request_log.is_some() || failed_requests::are_logged()
     }
 
@@ -124,7 +124,7 @@ impl Node {
     }
 
     /// Records that a client was redirected to another leader.
-    pub fn note_redirect(&self) {
+    pub(crate) fn note_redirect(&self) {
         self.redirected_ms.store(self.clock.now().mono_ms, Ordering::Relaxed);
     }
 

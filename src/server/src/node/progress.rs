@@ -80,11 +80,11 @@ impl Progress {
         self.cut_off.notified().await;
     }
 
-    pub fn connection_opened(&self, number: usize, socket: Remembered, now_ms: u64) {
+    pub(crate) fn connection_opened(&self, number: usize, socket: Remembered, now_ms: u64) {
         self.sockets.lock().insert(number, (socket, now_ms));
     }
 
-    pub fn connection_closed(&self, number: usize) {
+    pub(crate) fn connection_closed(&self, number: usize) {
         self.sockets.lock().remove(&number);
     }
 

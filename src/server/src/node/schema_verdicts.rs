@@ -154,7 +154,7 @@ impl SchemaVerdicts {
     }
 
     /// Remembers a batch that gets a retriable error.
-    pub fn defer(&self, replica: &Replica, batch: &BatchHeader) {
+    pub(crate) fn defer(&self, replica: &Replica, batch: &BatchHeader) {
         if !batch.has_producer_id() {
             return;
         }
@@ -169,7 +169,7 @@ impl SchemaVerdicts {
 
     /// Whether the batch comes before the retry of an earlier one. A log takes any sequence from a producer that it
     /// does not know yet, and would then never take the earlier batch.
-    pub fn overtakes(&self, replica: &Replica, batch: &BatchHeader) -> bool {
+    pub(crate) fn overtakes(&self, replica: &Replica, batch: &BatchHeader) -> bool {
         let mut deferred = self.deferred.lock();
         let key = (replica.topic_id, replica.index, batch.producer_id);
         let Some(first) = deferred.get(&key) else { return false };

@@ -76,7 +76,7 @@ impl Served {
     }
 
     /// The first leader epoch needs no entries, because its state cannot come from an earlier leader.
-    pub fn may_have(&self, key: &SharePartitionKey, leader_epoch: i32) -> bool {
+    pub(crate) fn may_have(&self, key: &SharePartitionKey, leader_epoch: i32) -> bool {
         let last_epoch = self.partitions.get(&(key.topic_id, key.partition)).map_or(0, |groups| {
             *groups.epochs.get(&groups.epochs.hasher().hash_one(&key.group_id)).unwrap_or(&groups.evicted_epoch)
         });
@@ -128,7 +128,7 @@ pub struct SharePartitionState {
 
 impl SharePartitionState {
     /// Whether records may be handed out.
-    pub fn is_trusted(&self) -> bool {
+    pub(crate) fn is_trusted(&self) -> bool {
         !self.needs_validation && !self.is_validating
     }
 }

@@ -167,7 +167,7 @@ impl Node {
     /// Recreates the transaction state topic after a reset, before a transactional producer's request is handled.
     /// Otherwise the producer may retry forever without looking for a coordinator. Or this node may not know yet that
     /// it is the coordinator, and KafkaJS duplicates records when it retries.
-    pub async fn revive_transactions(&self) {
+    pub(crate) async fn revive_transactions(&self) {
         if self.has_forgotten_clients() {
             let _ = Box::pin(self.ensure_internal_topic(TRANSACTION_STATE_TOPIC)).await;
         }

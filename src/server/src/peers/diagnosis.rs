@@ -60,7 +60,7 @@ pub(super) async fn of_hang_up(host: &str, port: u16, credentials: &Credentials,
 }
 
 /// Returns the cause if this error from a metadata Fetch means that the two nodes cannot work together.
-pub fn of_rejected_fetch(error: KafkaError, cluster_id: &str) -> Option<String> {
+pub(crate) fn of_rejected_fetch(error: KafkaError, cluster_id: &str) -> Option<String> {
     match error {
         KafkaError::InconsistentClusterId => {
             Some(format!("reaches a controller whose cluster id is not this node's {cluster_id} {ONE_ID}"))

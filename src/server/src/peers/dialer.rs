@@ -93,7 +93,7 @@ impl Dialer {
     }
 
     /// Records that a node accepts connections but serves no requests. `cause` completes "Connection to host:port …".
-    pub fn not_served(&self, host: &str, port: u16, cause: &str) {
+    pub(crate) fn not_served(&self, host: &str, port: u16, cause: &str) {
         if self.note(host, port, Stage::Asking, cause) {
             log(host, port, Stage::Asking, cause);
         }
@@ -101,7 +101,7 @@ impl Dialer {
 
     /// Records that a controller has closed a new connection without responding. If that continues, a task diagnoses
     /// the cause.
-    pub fn hung_up(self: &Arc<Self>, host: &str, port: u16, cluster_id: &str) {
+    pub(crate) fn hung_up(self: &Arc<Self>, host: &str, port: u16, cluster_id: &str) {
         if !self.note(host, port, Stage::Asking, "is closed by the other side") {
             return;
         }
@@ -118,12 +118,12 @@ impl Dialer {
     }
 
     /// Returns the cause for each address that was unreachable at the last attempt.
-    pub fn outages(&self) -> Vec<String> {
+    pub(crate) fn outages(&self) -> Vec<String> {
         self.outages.lock().iter().map(|((host, port), outage)| outage.describe(host, *port)).collect()
     }
 
     /// Returns the cause if this address was unreachable at the last attempt.
-    pub fn outage(&self, host: &str, port: u16) -> Option<String> {
+    pub(crate) fn outage(&self, host: &str, port: u16) -> Option<String> {
         Some(self.outages.lock().get(&(host.to_owned(), port))?.describe(host, port))
     }
 
@@ -168,7 +168,7 @@ fn log(host: &str, port: u16, stage: Stage, cause: &str) {
 }
 
 /// Whether an error says that the other side has closed the connection.
-pub fn is_hang_up(error: &io::Error) -> bool {
+pub(crate) fn is_hang_up(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::BrokenPipe)
         || ottla_os::socket::is_reset(error)
 }

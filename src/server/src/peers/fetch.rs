@@ -74,7 +74,7 @@ impl Session {
     }
 
     /// Marks a partition that may have been added or removed, or whose fetch position may have changed.
-    pub fn touch(&mut self, key: Key) {
+    pub(crate) fn touch(&mut self, key: Key) {
         if let Some(touched) = &mut self.touched {
             touched.insert(key);
         }
@@ -87,7 +87,7 @@ impl Session {
     }
 
     /// Calls [`Session::touch`] for all partitions.
-    pub fn touch_all(&mut self) {
+    pub(crate) fn touch_all(&mut self) {
         self.touched = None;
     }
 
@@ -151,7 +151,7 @@ impl Session {
     }
 
     /// Lets the next request follow one whose response has not come. Returns false if there is no session to continue.
-    pub fn skip_response(&mut self) -> bool {
+    pub(crate) fn skip_response(&mut self) -> bool {
         let is_incremental = self.epoch > 0;
         if is_incremental {
             self.epoch = next_epoch(self.epoch);

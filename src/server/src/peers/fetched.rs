@@ -35,7 +35,7 @@ pub async fn fetch(connection: &mut Connection, request: &FetchRequest, limit: D
 }
 
 /// Fetches in version 17 or 18, whose responses are alike.
-pub async fn fetch_in(
+pub(crate) async fn fetch_in(
     version: i16,
     connection: &mut Connection,
     request: &FetchRequest,

@@ -14,7 +14,8 @@ mod dialer;
 pub mod fetch;
 pub mod fetched;
 pub mod metadata;
-pub mod voter_versions;
+pub(crate) mod voter_versions;
 
-pub use dialer::{Dialer, is_hang_up};
-pub use voter_versions::kraft_versions_of;
+pub use dialer::Dialer;
+pub(crate) use dialer::is_hang_up;
+pub(crate) use voter_versions::kraft_versions_of;

@@ -83,7 +83,7 @@ impl MetadataCache {
     }
 
     /// Waits until the latest image is published, for at most `wait`.
-    pub async fn wait_for_latest(&self, wait: Duration) {
+    pub(crate) async fn wait_for_latest(&self, wait: Duration) {
         let offset = self.latest().last_offset();
         if offset > self.applied() {
             // After a timeout, the caller continues with the current image.
@@ -96,7 +96,7 @@ impl MetadataCache {
     }
 
     /// The last offset of the latest image that may have changed what a principal is allowed to do.
-    pub fn permissions_offset(&self) -> i64 {
+    pub(crate) fn permissions_offset(&self) -> i64 {
         self.permissions_offset.load(Ordering::Acquire)
     }
 

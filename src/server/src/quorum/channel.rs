@@ -35,7 +35,7 @@ const API_VERSIONS_VERSION: i16 = 3;
 
 /// The software that a controller runs.
 #[derive(Clone, Debug, PartialEq)]
-pub enum ControllerKind {
+pub(crate) enum ControllerKind {
     /// Apache Kafka, with the APIs that it has.
     Kafka(Arc<[ApiVersion]>),
     /// Ottla. `has_same_authorizer`: it would allow a client exactly what this node allows.
@@ -53,7 +53,7 @@ pub(super) struct Link {
 
 impl Link {
     /// Returns the response's body and Ottla's own fields in it. `own` is sent only to an Ottla controller.
-    pub async fn call(&mut self, body: &Body, own: &OwnFields, deadline: Instant) -> io::Result<(Bytes, OwnFields)> {
+    pub(super) async fn call(&mut self, body: &Body, own: &OwnFields, deadline: Instant) -> io::Result<(Bytes, OwnFields)> {
         let own = Some(own).filter(|_| matches!(self.kind, ControllerKind::Ottla { .. }));
         let (response, response_fields) = call(&mut self.connection, body, own, deadline).await?;
         Ok((response, response_fields.unwrap_or_default()))

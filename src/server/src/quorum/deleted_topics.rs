@@ -42,7 +42,7 @@ impl DeletedTopics {
     }
 
     /// Forgets a name that was asked for. Returns false if its topic has been created since, or the node was reset.
-    pub fn take_asked(&self, name: &str) -> bool {
+    pub(crate) fn take_asked(&self, name: &str) -> bool {
         let mut names = self.0.lock();
         let is_asked = names.find(name).is_some_and(|is_asked| *is_asked);
         if is_asked {

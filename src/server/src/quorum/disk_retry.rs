@@ -23,28 +23,28 @@ const PAUSE: Duration = Duration::from_millis(250);
 
 /// The switch for retries, shared by the storage and the code that starts and stops its thread.
 #[derive(Clone, Debug, Default)]
-pub struct DiskRetry {
+pub(crate) struct DiskRetry {
     is_enabled: Arc<AtomicBool>,
     is_disk_full: watch::Sender<bool>,
 }
 
 impl DiskRetry {
     /// Makes failed operations wait and retry from now on.
-    pub fn enable(&self) {
+    pub(crate) fn enable(&self) {
         self.is_enabled.store(true, Ordering::Release);
     }
 
     /// Makes operations fail immediately from now on, including an operation that is already waiting.
-    pub fn disable(&self) {
+    pub(crate) fn disable(&self) {
         self.is_enabled.store(false, Ordering::Release);
     }
 
-    pub fn is_enabled(&self) -> bool {
+    pub(crate) fn is_enabled(&self) -> bool {
         self.is_enabled.load(Ordering::Acquire)
     }
 
     /// A channel that says whether a write is waiting for disk space.
-    pub fn is_disk_full(&self) -> watch::Receiver<bool> {
+    pub(crate) fn is_disk_full(&self) -> watch::Receiver<bool> {
         self.is_disk_full.subscribe()
     }
 
@@ -97,14 +97,14 @@ impl DiskRetry {
 
 /// A [`Storage`] whose operations are retried as a [`DiskRetry`] says.
 #[derive(Debug)]
-pub struct RetryingStorage {
+pub(crate) struct RetryingStorage {
     disk: Arc<dyn Storage>,
     disk_retry: DiskRetry,
 }
 
 impl RetryingStorage {
     /// Wraps `disk`. Nothing is retried until `disk_retry` is enabled.
-    pub fn new(disk: Arc<dyn Storage>, disk_retry: DiskRetry) -> RetryingStorage {
+    pub(crate) fn new(disk: Arc<dyn Storage>, disk_retry: DiskRetry) -> RetryingStorage {
         RetryingStorage { disk, disk_retry }
     }
 }

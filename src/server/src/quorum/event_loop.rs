@@ -89,7 +89,7 @@ pub(super) struct QuorumParams {
 
 impl EventLoop {
     /// Publishes what is known at the start. A sole voter has won its election already, and sleeps until it is asked.
-    pub fn publish_initial_state(&mut self) {
+    pub(crate) fn publish_initial_state(&mut self) {
         let now = self.clock.now();
         let progress = Progress { is_new_log: true, ..self.progress(now) };
         self.raft_metrics.record(progress, &[], now.mono_ms, now.mono_ms);
@@ -98,7 +98,7 @@ impl EventLoop {
         self.publish_discovery();
     }
 
-    pub fn run(mut self, incoming: &Receiver<Box<Message>>) {
+    pub(super) fn run(mut self, incoming: &Receiver<Box<Message>>) {
         if let Err(error) = self.serve(incoming) {
             tracing::error!(
                 target: "kafka.server.ControllerServer",

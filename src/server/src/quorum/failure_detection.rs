@@ -22,7 +22,7 @@ const REPORT_TIMEOUT_MS: i32 = 2_000;
 const PROBE_PAUSES_MS: [u64; 4] = [0, 5, 50, 250];
 
 /// Tries to connect to `broker` on the inter-broker `listener`, and reports it if the connection is refused.
-pub async fn probe_broker(broker: i32, listener: &str, metadata: &MetadataCache, controller: &ControllerHandle) {
+pub(crate) async fn probe_broker(broker: i32, listener: &str, metadata: &MetadataCache, controller: &ControllerHandle) {
     for pause in PROBE_PAUSES_MS {
         time::sleep(Duration::from_millis(pause)).await;
         let image = metadata.image_full();
@@ -39,7 +39,7 @@ pub async fn probe_broker(broker: i32, listener: &str, metadata: &MetadataCache,
 
 /// Reports a broker to the controller, if `error` says that it refused a connection. `dialed` must be the registration
 /// that the address came from, because the broker may have restarted since.
-pub async fn report_refusal(dialed: &BrokerRegistration, error: &io::Error, controller: &ControllerHandle) {
+pub(crate) async fn report_refusal(dialed: &BrokerRegistration, error: &io::Error, controller: &ControllerHandle) {
     if dialed.fenced || error.kind() != io::ErrorKind::ConnectionRefused {
         return;
     }

@@ -151,7 +151,7 @@ impl ControllerHandle {
     }
 
     /// Returns the APIs of the most recently reached controller, if it runs Apache Kafka.
-    pub fn apis_of_kafka(&self) -> Option<Arc<[ApiVersion]>> {
+    pub(crate) fn apis_of_kafka(&self) -> Option<Arc<[ApiVersion]>> {
         match self.channel.kind() {
             Some(ControllerKind::Kafka(apis)) if self.own.is_none() => Some(apis),
             _ => None,
@@ -186,7 +186,7 @@ impl ControllerHandle {
     }
 
     /// Does [`ControllerHandle::request_and_apply`] in the name of a client that this broker has authorized.
-    pub async fn request_for(
+    pub(crate) async fn request_for(
         &self,
         sender: Option<&Sender>,
         request: Request,
@@ -244,7 +244,7 @@ impl ControllerHandle {
     }
 
     /// Asks the active controller to change the voters.
-    pub async fn change_voters(&self, request: VoterRequest) -> Result<(), ApiError> {
+    pub(crate) async fn change_voters(&self, request: VoterRequest) -> Result<(), ApiError> {
         match self
             .ask(ControllerRequest::Peer(&Question::ChangeVoters(request)), limit_of(CHANGE_VOTERS_TIMEOUT_MS))
             .await

@@ -72,7 +72,7 @@ impl std::fmt::Debug for Message {
 
 /// A step of a change of the voters.
 #[derive(Debug)]
-pub enum VoterChange {
+pub(crate) enum VoterChange {
     /// AddRaftVoter, before the new voter is asked for its versions.
     Add(AddVoter),
     /// AddRaftVoter, with the ticket of the first step and the new voter's versions.
@@ -82,7 +82,7 @@ pub enum VoterChange {
 }
 
 #[derive(Debug)]
-pub enum VoterChanged {
+pub(crate) enum VoterChanged {
     /// The new voter is to be asked for its versions.
     Ask(AskVoter),
     /// The result of adding or removing a voter.
@@ -130,7 +130,7 @@ impl ControllerInbox {
     }
 
     /// Asks this controller, active or not, to change the voters. A new voter is asked for its versions in between.
-    pub async fn change_voters(&self, request: VoterRequest) -> Option<Result<(), ApiError>> {
+    pub(crate) async fn change_voters(&self, request: VoterRequest) -> Option<Result<(), ApiError>> {
         let mut change = match request {
             VoterRequest::Add(asked) => VoterChange::Add(asked),
             VoterRequest::Remove(asked) => VoterChange::Remove(asked),
@@ -151,7 +151,7 @@ impl ControllerInbox {
     }
 
     /// Asks this controller, active or not, to update a voter's endpoints and versions. Also returns who leads.
-    pub async fn update_voter(&self, asked: UpdateVoter) -> Option<(Result<(), KafkaError>, QuorumLeader)> {
+    pub(crate) async fn update_voter(&self, asked: UpdateVoter) -> Option<(Result<(), KafkaError>, QuorumLeader)> {
         match self.ask(|sender| Message::ChangeVoters(VoterChange::Update(asked), sender)).await? {
             VoterChanged::Updated(result, leader) => Some((result, leader)),
             VoterChanged::Ask(_) | VoterChanged::Done(_) => None,
@@ -159,13 +159,13 @@ impl ControllerInbox {
     }
 
     /// Tells this controller who leads, which it may not know.
-    pub fn leader_found(&self, leader: QuorumLeader) {
+    pub(crate) fn leader_found(&self, leader: QuorumLeader) {
         // Leader discovery reports the leader again if this message is dropped.
         let _ = self.sender.try_send(Box::new(Message::LeaderFound(leader)));
     }
 
     /// Hands over a message of raft from another voter.
-    pub fn deliver(&self, message: PeerMessage) {
+    pub(crate) fn deliver(&self, message: PeerMessage) {
         // Raft retransmits lost messages.
         let _ = self.sender.try_send(Box::new(Message::Peer(message)));
     }
@@ -193,12 +193,12 @@ impl ControllerInbox {
 
     /// Delivers an encoded snapshot. Blocks while the inbox is full: if the message were lost, the controller would
     /// never request another snapshot.
-    pub fn snapshot_encoded(&self, encoded: EncodedSnapshot) {
+    pub(crate) fn snapshot_encoded(&self, encoded: EncodedSnapshot) {
         let _ = self.sender.send(Box::new(Message::SnapshotEncoded(encoded)));
     }
 
     /// Reports that a snapshot was delivered to `peer`.
-    pub fn snapshot_sent(&self, peer: i32) {
+    pub(crate) fn snapshot_sent(&self, peer: i32) {
         let _ = self.sender.try_send(Box::new(Message::SnapshotSent(peer)));
     }
 

@@ -45,7 +45,7 @@ pub(super) struct KeepAlive {
 }
 
 impl KeepAlive {
-    pub async fn run(self, thread: ThreadClock) {
+    pub(super) async fn run(self, thread: ThreadClock) {
         let mut turns = self.turn.clone();
         loop {
             // A sole voter has no messages, and needs no timer.

@@ -18,7 +18,7 @@ const RETRY: Duration = Duration::from_millis(50);
 
 /// The state that a controller's thread shares with the task that looks for the leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct DiscoveryState {
+pub(crate) struct DiscoveryState {
     /// Whether discovery must run: the controller has no vote, knows of no leader, or is recorded with other endpoints.
     pub is_needed: bool,
     /// Where other voters listen.
@@ -27,7 +27,7 @@ pub struct DiscoveryState {
 
 /// Greets the leader, or the other controllers in turn, for as long as discovery is needed. Each has `limit` to
 /// respond.
-pub async fn discover_leader(
+pub(crate) async fn discover_leader(
     greeting: Greeting,
     bootstrap_servers: Vec<(String, u16)>,
     questions: Channel,

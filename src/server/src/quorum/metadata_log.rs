@@ -18,4 +18,4 @@ pub struct MetadataLogView {
 }
 
 /// A channel with the newest view of the metadata log.
-pub type MetadataLogReader = watch::Receiver<Option<Arc<MetadataLogView>>>;
+pub(crate) type MetadataLogReader = watch::Receiver<Option<Arc<MetadataLogView>>>;

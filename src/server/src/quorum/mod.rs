@@ -25,28 +25,28 @@
 //! 5. The publisher has `ReplicaManager::apply` open the logs and lead, loads coordinators, and publishes the image.
 //! 6. The handler waits for that offset (`MetadataCache::wait_applied`) and responds. The client can produce at once.
 
-pub mod cache;
+pub(crate) mod cache;
 pub mod channel;
 mod config;
-pub mod deleted_topics;
-pub mod disk_retry;
+pub(crate) mod deleted_topics;
+pub(crate) mod disk_retry;
 pub mod envelope;
 mod event_loop;
-pub mod failure_detection;
+pub(crate) mod failure_detection;
 pub mod handle;
-pub mod inbox;
+pub(crate) mod inbox;
 mod keep_alive;
-pub mod leader_discovery;
-pub mod metadata_log;
-pub mod notice;
+pub(crate) mod leader_discovery;
+pub(crate) mod metadata_log;
+pub(crate) mod notice;
 pub mod observer;
-pub mod observers;
+pub(crate) mod observers;
 pub mod peers;
-pub mod performance;
-pub mod producer_ids;
+pub(crate) mod performance;
+pub(crate) mod producer_ids;
 pub mod raft_metrics;
 mod request;
-pub mod syncer;
+pub(crate) mod syncer;
 pub mod thread;
 mod translation;
 

@@ -58,7 +58,7 @@ pub enum FromPeer {
 impl FromPeer {
     /// Returns the memory to reserve for a decoded request, in addition to its frame. A snapshot is not copied out of
     /// the frame, so it does not count.
-    pub fn decoded_bytes(body: &[u8]) -> usize {
+    pub(crate) fn decoded_bytes(body: &[u8]) -> usize {
         if body.first() == Some(&RAFT) { body.len().min(PeerMessage::DECODED_BYTES_MAX) } else { body.len() }
     }
 
@@ -94,7 +94,7 @@ pub(super) fn question_body(cluster_id: &str, question: &Question) -> io::Result
 
 /// Sends messages of raft to the other controllers. Owned by the controller's thread.
 #[derive(Debug)]
-pub struct RaftTransport {
+pub(crate) struct RaftTransport {
     node_id: i32,
     cluster_id: Arc<str>,
     /// The first of `controller.listener.names`: voters talk to each other there.
@@ -117,7 +117,7 @@ struct Peer {
 
 impl RaftTransport {
     /// A transport without peers. `controller` is told of messages that cannot be delivered.
-    pub fn new(
+    pub(crate) fn new(
         node_id: i32,
         cluster_id: &str,
         listener: String,
@@ -137,7 +137,7 @@ impl RaftTransport {
     }
 
     /// Takes over the endpoints of `voters`, and starts a delivery task for each new address.
-    pub fn set_voters(&mut self, voters: &VoterSet) {
+    pub(crate) fn set_voters(&mut self, voters: &VoterSet) {
         let mut known = std::mem::take(&mut self.peers);
         if self.addresses.len() >= ADDRESSES_MAX {
             // Non-voters will send their addresses again with their next greeting.
@@ -182,13 +182,13 @@ impl RaftTransport {
     }
 
     /// Remembers where a controller listens. Takes effect with the next [`RaftTransport::set_voters`].
-    pub fn set_address(&mut self, id: i32, directory_id: Uuid, endpoints: &[(String, String, u16)]) {
+    pub(crate) fn set_address(&mut self, id: i32, directory_id: Uuid, endpoints: &[(String, String, u16)]) {
         let Some(address) = self.address_of(endpoints).filter(|_| id != self.node_id) else { return };
         self.addresses.insert((id, directory_id), address);
     }
 
     /// Queues a message of raft. False if it is dropped, because the peer is unknown or its queue is full.
-    pub fn send(&self, message: PeerMessage) -> bool {
+    pub(crate) fn send(&self, message: PeerMessage) -> bool {
         self.receiver_of(&message).is_some_and(|peer| peer.queue.try_send(message).is_ok())
     }
 
@@ -217,7 +217,7 @@ pub(super) struct Addressed {
 
 impl Addressed {
     /// Queues a copy of the message, unless the queue is full.
-    pub fn send(&self) {
+    pub(super) fn send(&self) {
         let _ = self.queue.try_send(self.message.clone());
     }
 }

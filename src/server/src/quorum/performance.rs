@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// The durations of the controller's events in the present period.
 #[derive(Debug)]
-pub struct Performance {
+pub(crate) struct Performance {
     /// `controller.performance.sample.period.ms`.
     period_ms: u64,
     /// `controller.performance.always.log.threshold.ms`.
@@ -22,7 +22,7 @@ pub struct Performance {
 
 impl Performance {
     /// Begins the first period at `now_ms`.
-    pub fn new(period_ms: u64, threshold_ms: u64, now_ms: u64) -> Performance {
+    pub(crate) fn new(period_ms: u64, threshold_ms: u64, now_ms: u64) -> Performance {
         Performance {
             period_ms,
             threshold: Duration::from_millis(threshold_ms),
@@ -34,7 +34,7 @@ impl Performance {
     }
 
     /// Counts an event. Returns the line to log if it was too slow.
-    pub fn observe(&mut self, event: &'static str, took: Duration) -> Option<String> {
+    pub(crate) fn observe(&mut self, event: &'static str, took: Duration) -> Option<String> {
         if self.slowest.is_none_or(|(_, slowest)| slowest < took) {
             self.slowest = Some((event, took));
         }
@@ -45,7 +45,7 @@ impl Performance {
     }
 
     /// Returns the line to log for a period that is over, if it had events.
-    pub fn summary(&mut self, now_ms: u64) -> Option<String> {
+    pub(crate) fn summary(&mut self, now_ms: u64) -> Option<String> {
         if now_ms < self.period_end_ms {
             return None;
         }
@@ -65,7 +65,7 @@ impl Performance {
 }
 
 /// A request's name among the controller's events.
-pub fn event_name(request: &Request) -> &'static str {
+pub(crate) fn event_name(request: &Request) -> &'static str {
     match request {
         Request::RegisterBroker(_) => "registerBroker",
         Request::BrokerHeartbeat(_) => "processBrokerHeartbeat",

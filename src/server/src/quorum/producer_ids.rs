@@ -13,7 +13,7 @@ use tokio::sync::Mutex;
 
 /// The ids that are left of the present block.
 #[derive(Debug)]
-pub struct ProducerIds {
+pub(crate) struct ProducerIds {
     broker_id: i32,
     block: Mutex<std::ops::Range<i64>>,
 }
@@ -23,13 +23,13 @@ const TIMEOUT_MS: i32 = 10_000;
 
 impl ProducerIds {
     /// Starts without a block.
-    pub fn new(broker_id: i32) -> ProducerIds {
+    pub(crate) fn new(broker_id: i32) -> ProducerIds {
         ProducerIds { broker_id, block: Mutex::new(0..0) }
     }
 
     /// Returns an unused id. Fails with COORDINATOR_LOAD_IN_PROGRESS, which clients retry, if the controller does not
     /// respond.
-    pub async fn next(&self, controller: &ControllerHandle) -> Result<i64, KafkaError> {
+    pub(crate) async fn next(&self, controller: &ControllerHandle) -> Result<i64, KafkaError> {
         let timeout = Duration::from_millis(TIMEOUT_MS.unsigned_abs().into());
         let Ok(mut block) = time::timeout(timeout, self.block.lock()).await else {
             return Err(KafkaError::CoordinatorLoadInProgress);

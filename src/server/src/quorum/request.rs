@@ -53,7 +53,7 @@ pub(super) enum Outcome {
 
 impl ControllerRequest<'_> {
     /// Returns the form for the `PEER` API. A forwarded request has none.
-    pub fn question(self) -> Option<Question> {
+    pub(super) fn question(self) -> Option<Question> {
         match self {
             Self::Decide(request, _) => Some(Question::Decide(request.clone())),
             Self::LastCommitted => Some(Question::Decide(Request::CreateTopics(Default::default()))),
@@ -64,7 +64,7 @@ impl ControllerRequest<'_> {
 
     /// Sends the request to the controller that is believed to lead in `epoch`. After an error, it may have been
     /// received or not.
-    pub async fn send(
+    pub(super) async fn send(
         self,
         channel: &Channel,
         (host, port): (&str, u16),
@@ -110,7 +110,7 @@ impl ControllerRequest<'_> {
 }
 
 impl Outcome {
-    pub fn of(response: ControllerResponse) -> Self {
+    pub(super) fn of(response: ControllerResponse) -> Self {
         match response {
             ControllerResponse::Decided((result, offset)) => Self::Decided(result, Some(offset)),
             other => Self::Responded(other),
@@ -118,7 +118,7 @@ impl Outcome {
     }
 
     /// Whether the controller is not the active one, so that another has to be asked.
-    pub fn is_not_controller(&self) -> bool {
+    pub(crate) fn is_not_controller(&self) -> bool {
         match self {
             Self::Decided(Err(ApiError { error, .. }), _) | Self::Forwarded(Err(error), _) => {
                 *error == KafkaError::NotController

@@ -9,19 +9,19 @@ use std::sync::mpsc::{Sender, channel};
 
 /// A handle to the sync thread. Owned by the controller's thread; the sync thread ends when this is dropped.
 #[derive(Debug)]
-pub struct Syncer {
+pub(crate) struct Syncer {
     controller: ControllerInbox,
     syncs: Option<Sender<NodeSync>>,
 }
 
 impl Syncer {
     /// Creates the handle. The thread is started with the first sync. Results go to `controller`.
-    pub fn new(controller: ControllerInbox) -> Syncer {
+    pub(crate) fn new(controller: ControllerInbox) -> Syncer {
         Syncer { controller, syncs: None }
     }
 
     /// Hands a sync to the thread.
-    pub fn run(&mut self, sync: NodeSync) -> io::Result<()> {
+    pub(crate) fn run(&mut self, sync: NodeSync) -> io::Result<()> {
         let syncs = match &self.syncs {
             Some(syncs) => syncs,
             None => self.syncs.insert(start(self.controller.clone())?),
@@ -30,7 +30,7 @@ impl Syncer {
     }
 
     /// Makes a snapshot on a thread of its own, so that no sync waits for it.
-    pub fn encode(&self, job: SnapshotJob) -> io::Result<()> {
+    pub(crate) fn encode(&self, job: SnapshotJob) -> io::Result<()> {
         let controller = self.controller.clone();
         let thread = std::thread::Builder::new().name("snapshot".into());
         thread.spawn(move || controller.snapshot_encoded(job.run())).map(drop)

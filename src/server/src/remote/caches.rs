@@ -34,22 +34,22 @@ impl Cached {
 }
 
 impl IndexCache {
-    pub fn bytes(&self) -> usize {
+    pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    pub fn get(&mut self, id: Uuid) -> Option<Cached> {
+    pub(super) fn get(&mut self, id: Uuid) -> Option<Cached> {
         let at = self.segments.get_index_of(&id)?;
         let last = self.segments.len() - 1;
         self.segments.move_index(at, last);
         Some(self.segments[last].clone())
     }
 
-    pub fn forget(&mut self, id: Uuid) {
+    pub(super) fn forget(&mut self, id: Uuid) {
         self.bytes -= self.segments.shift_remove(&id).map_or(0, |cached| cached.size());
     }
 
-    pub fn put(&mut self, id: Uuid, cached: Cached, bytes_max: usize) {
+    pub(super) fn put(&mut self, id: Uuid, cached: Cached, bytes_max: usize) {
         self.forget(id);
         self.bytes += cached.size();
         self.segments.insert(id, cached);

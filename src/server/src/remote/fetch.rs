@@ -37,16 +37,16 @@ pub enum Source {
 
 /// Tells a reader when to ask again. The reader must create it before it asks.
 #[derive(Debug)]
-pub struct Loads(watch::Receiver<()>);
+pub(crate) struct Loads(watch::Receiver<()>);
 
 impl Loads {
-    pub async fn next(&mut self) {
+    pub(crate) async fn next(&mut self) {
         let _ = time::timeout(ASK_INTERVAL, self.0.changed()).await;
     }
 }
 
 impl RemoteLogManager {
-    pub fn loads(&self) -> Loads {
+    pub(crate) fn loads(&self) -> Loads {
         Loads(self.loads.subscribe())
     }
 
@@ -104,7 +104,7 @@ impl RemoteLogManager {
     }
 
     /// As `source`, but waits for the store up to `deadline`.
-    pub async fn source_by(self: &Arc<Self>, replica: &Arc<Replica>, offset: i64, deadline: Instant) -> Source {
+    pub(crate) async fn source_by(self: &Arc<Self>, replica: &Arc<Replica>, offset: i64, deadline: Instant) -> Source {
         let mut loads = self.loads();
         loop {
             match self.source(replica, &replica.view().log, offset, 0, false) {

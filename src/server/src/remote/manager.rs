@@ -219,12 +219,12 @@ impl RemoteLogManager {
     }
 
     /// `remote.fetch.max.wait.ms`.
-    pub fn fetch_wait_max(&self) -> Duration {
+    pub(crate) fn fetch_wait_max(&self) -> Duration {
         self.limits.load().fetch_wait_max
     }
 
     /// `remote.list.offsets.request.timeout.ms`.
-    pub fn list_offsets_time_max(&self) -> Duration {
+    pub(crate) fn list_offsets_time_max(&self) -> Duration {
         self.limits.load().list_offsets_time_max
     }
 

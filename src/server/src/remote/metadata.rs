@@ -114,7 +114,7 @@ pub(super) async fn list_offset(
 }
 
 impl RemoteLogMetadata {
-    pub fn new(
+    pub(super) fn new(
         config: &BrokerConfig,
         host: &Host,
         replicas: Arc<ReplicaManager>,
@@ -131,11 +131,11 @@ impl RemoteLogMetadata {
         })
     }
 
-    pub fn topic(&self) -> Option<Arc<TopicImage>> {
+    pub(super) fn topic(&self) -> Option<Arc<TopicImage>> {
         self.cluster.image().topic(TOPIC).cloned()
     }
 
-    pub async fn create_topic(&self, controller: &ControllerHandle) -> Result<()> {
+    pub(crate) async fn create_topic(&self, controller: &ControllerHandle) -> Result<()> {
         let request =
             Request::CreateTopics(CreateTopics { topics: vec![self.to_create.clone()], validate_only: false });
         let failure = match controller.request_and_apply(request, CREATION_MS_MAX).await {
@@ -147,7 +147,7 @@ impl RemoteLogMetadata {
     }
 
     /// Returns the partition of `topic` that holds the records of a tiered partition.
-    pub fn partition_of(topic: &TopicImage, (topic_id, index): Key) -> i32 {
+    pub(crate) fn partition_of(topic: &TopicImage, (topic_id, index): Key) -> i32 {
         partition_of_key(&metadata_key(topic_id, index), topic.partition_count().max(1)) as i32
     }
 
@@ -160,12 +160,12 @@ impl RemoteLogMetadata {
     }
 
     /// Returns a partition's segments, as far as the metadata has been read.
-    pub fn segments(&self, key: Key) -> RemoteSegments {
+    pub(super) fn segments(&self, key: Key) -> RemoteSegments {
         let Some(topic) = self.topic() else { return RemoteSegments::default() };
         self.replayed(&topic, Self::partition_of(&topic, key)).segments.lock().get(&key).cloned().unwrap_or_default()
     }
 
-    pub fn note_failure(&self, segment: &SegmentKey) {
+    pub(super) fn note_failure(&self, segment: &SegmentKey) {
         let key = (segment.topic_id, segment.partition);
         let Ok((topic, index)) = self.locate(key) else { return };
         let replayed = self.replayed(&topic, index);
@@ -173,20 +173,20 @@ impl RemoteLogMetadata {
     }
 
     /// Returns the tiered partitions whose records are in partition `index` of the topic.
-    pub fn partitions_in(&self, index: i32) -> Vec<Key> {
+    pub(super) fn partitions_in(&self, index: i32) -> Vec<Key> {
         self.topic()
             .map_or_else(Vec::new, |topic| self.replayed(&topic, index).segments.lock().keys().copied().collect())
     }
 
     /// Returns the segments of all tiered partitions, as far as they have been read.
-    pub fn all_segments(&self) -> Vec<(Key, RemoteSegments)> {
+    pub(crate) fn all_segments(&self) -> Vec<(Key, RemoteSegments)> {
         let partitions = Vec::from_iter(self.partitions.lock().values().cloned());
         partitions.iter().flat_map(|replayed| replayed.segments.lock().clone()).collect()
     }
 
     /// Logs once which segments are recorded in partition `index` although their key now maps to another one. That
     /// happens if Kafka or an earlier release has added partitions to the topic.
-    pub fn report_misplaced(&self, index: i32) {
+    pub(crate) fn report_misplaced(&self, index: i32) {
         let Some(topic) = self.topic() else { return };
         let replayed = self.replayed(&topic, index);
         if replayed.has_reported_misplaced.swap(true, Ordering::Relaxed) {
@@ -209,7 +209,7 @@ impl RemoteLogMetadata {
     }
 
     /// Forgets the partitions of deleted topics that have no segment left.
-    pub fn forget_deleted(&self) {
+    pub(crate) fn forget_deleted(&self) {
         let partitions = Vec::from_iter(self.partitions.lock().values().cloned());
         let image = self.cluster.image();
         for replayed in partitions {
@@ -224,7 +224,7 @@ impl RemoteLogMetadata {
     }
 
     /// Writes a record and reads up to it. An error does not prove that the record was not written.
-    pub async fn record(&self, event: &Event) -> Result<()> {
+    pub(super) async fn record(&self, event: &Event) -> Result<()> {
         let key = (event.key().topic_id, event.key().partition);
         let batch = BatchBuilder::new(0).append_kv(self.clock.now().wall_ms, None, Some(&event.encode()?)).build()?;
         with_retries("written", || async {
@@ -238,16 +238,16 @@ impl RemoteLogMetadata {
     }
 
     /// Reads all committed records of a tiered partition.
-    pub async fn catch_up(&self, key: Key) -> Result<()> {
+    pub(super) async fn catch_up(&self, key: Key) -> Result<()> {
         with_retries("read", || async { self.read_to_end(self.locate(key)?.1).await }).await
     }
 
     /// Reads all committed records in partition `index` of the topic.
-    pub async fn catch_up_with(&self, index: i32) -> Result<()> {
+    pub(crate) async fn catch_up_with(&self, index: i32) -> Result<()> {
         with_retries("read", || self.read_to_end(index)).await
     }
 
-    pub async fn catch_up_with_all(&self) -> Result<()> {
+    pub(crate) async fn catch_up_with_all(&self) -> Result<()> {
         for index in 0..self.topic().map_or(0, |topic| topic.partitions.len() as i32) {
             self.catch_up_with(index).await?;
         }

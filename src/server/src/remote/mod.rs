@@ -24,7 +24,7 @@ mod tier_state;
 mod timestamp_search;
 mod topic_deletion;
 
-pub use fetch::{Loads, Source};
+pub use fetch::Source;
 pub use manager::{Parts, RemoteLogManager};
-pub use metadata_guard::metadata_rejection;
+pub(crate) use metadata_guard::metadata_rejection;
 pub use timestamp_search::Search;

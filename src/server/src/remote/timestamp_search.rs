@@ -22,7 +22,7 @@ type Found = std::result::Result<Option<TimestampAndOffset>, KafkaError>;
 pub struct Search(JoinHandle<Found>);
 
 impl Search {
-    pub async fn found_by(mut self, deadline: Instant) -> Found {
+    pub(crate) async fn found_by(mut self, deadline: Instant) -> Found {
         let ended = time::timeout_at(deadline, &mut self.0).await;
         ended.ok().and_then(|ended| ended.ok()).unwrap_or(Err(KafkaError::RequestTimedOut))
     }

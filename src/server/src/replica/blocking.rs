@@ -27,18 +27,18 @@ pub fn off_worker<R>(wait: impl FnOnce() -> R) -> R {
 
 /// A lock that is held during disk I/O. A worker that waits long for it hands its tasks to another thread.
 #[derive(Debug)]
-pub struct DiskMutex<T>(Mutex<T>);
+pub(crate) struct DiskMutex<T>(Mutex<T>);
 
 impl<T> DiskMutex<T> {
-    pub fn new(value: T) -> DiskMutex<T> {
+    pub(crate) fn new(value: T) -> DiskMutex<T> {
         DiskMutex(Mutex::new(value))
     }
 
-    pub fn lock(&self) -> MutexGuard<'_, T> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
         self.0.try_lock_for(INLINE_LOCK_WAIT).unwrap_or_else(|| off_worker(|| self.0.lock()))
     }
 
-    pub fn try_lock(&self) -> Option<MutexGuard<'_, T>> {
+    pub(crate) fn try_lock(&self) -> Option<MutexGuard<'_, T>> {
         self.0.try_lock()
     }
 }

@@ -13,7 +13,7 @@
 //! - An idle node sleeps: after a scan that found nothing, the next one follows a change, unless time alone may make
 //!   something cleanable.
 
-pub use super::cleaner_state::{CleanerSettings, CleanerState};
+pub(crate) use super::cleaner_state::CleanerState;
 use super::manager::{self, ReplicaManager};
 use super::{Key, Replica, log_config};
 use ottla_net::time;

@@ -16,7 +16,7 @@ const BUFFER_BYTES: u64 = 4 << 20;
 
 /// `log.cleaner.*`.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct CleanerSettings {
+pub(crate) struct CleanerSettings {
     pub(super) enabled: bool,
     pub(super) threads: usize,
     pub(super) bounds: CleanerConfig,
@@ -26,7 +26,7 @@ pub struct CleanerSettings {
 }
 
 impl CleanerSettings {
-    pub fn of(config: &BrokerConfig) -> CleanerSettings {
+    pub(crate) fn of(config: &BrokerConfig) -> CleanerSettings {
         let values = &config.values;
         let long = |key: ottla_config::Key<i64>| u64::try_from(values.of(key)).unwrap_or(0);
         let threads = u64::try_from(values.of(keys::LOG_CLEANER_THREADS)).unwrap_or(0).max(1);
@@ -75,7 +75,7 @@ pub(super) struct Backlog {
 }
 
 #[derive(Debug)]
-pub struct CleanerState {
+pub(crate) struct CleanerState {
     pub(super) settings: watch::Sender<CleanerSettings>,
     /// The cleaned offset of each log, as in the checkpoint files. The lock is never held during disk I/O.
     pub(super) offsets: Mutex<BTreeMap<(String, i32), Cleaned>>,
@@ -140,7 +140,7 @@ impl CleanerState {
         postponed.insert(key, last + 1);
     }
 
-    pub fn configure(&self, config: &BrokerConfig) {
+    pub(crate) fn configure(&self, config: &BrokerConfig) {
         let new = CleanerSettings::of(config);
         self.settings.send_if_modified(|settings| std::mem::replace(settings, new) != new);
     }

@@ -134,7 +134,7 @@ impl Directories {
     }
 
     /// Returns the index of the directory with this id. An unknown id, which cannot occur, gives the first.
-    pub fn index_of(&self, id: Uuid) -> usize {
+    pub(crate) fn index_of(&self, id: Uuid) -> usize {
         self.dirs.iter().position(|d| d.id == id).unwrap_or(0)
     }
 
@@ -205,7 +205,7 @@ impl Directories {
     }
 
     /// Whether the log directory of `replica` is hung.
-    pub fn hangs_for(&self, replica: &Replica) -> bool {
+    pub(crate) fn hangs_for(&self, replica: &Replica) -> bool {
         self.any_hung() && self.hung[self.index_of(replica.directory())].load(Ordering::Acquire) == HUNG
     }
 
@@ -265,7 +265,7 @@ impl Directories {
     }
 
     /// Returns the offline directory that has, or may have, the log of a replica with this directory assignment.
-    pub fn out_of_reach(&self, assigned: Option<Uuid>, is_start: bool) -> Option<usize> {
+    pub(crate) fn out_of_reach(&self, assigned: Option<Uuid>, is_start: bool) -> Option<usize> {
         self.state.lock().out_of_reach(assigned, is_start)
     }
 

@@ -338,12 +338,12 @@ impl EffectRunner {
     }
 
     /// Reports that the log of `key` is offline. The caller holds the partition's lock, so another thread handles it.
-    pub fn log_went_offline(&self, key: Key) {
+    pub(crate) fn log_went_offline(&self, key: Key) {
         self.notify_owner(move |owner| owner.on_offline(key));
     }
 
     /// Notifies the listener that followers have advanced the high watermark of a coordinator's partition.
-    pub fn coordinator_replicated(&self, key: Key) {
+    pub(crate) fn coordinator_replicated(&self, key: Key) {
         // Use a separate task: the caller holds the partition's lock, and one busy shard must not delay the others.
         if let Some(listener) = self.replicated.get().map(|it| Arc::clone(&it.0)) {
             self.runtime.spawn(async move { listener(key) });
@@ -362,12 +362,12 @@ impl EffectRunner {
     }
 
     /// Removes a partition's directory after `delay_ms`.
-    pub fn remove_dir_later(&self, path: PathBuf, delay_ms: u64) {
+    pub(crate) fn remove_dir_later(&self, path: PathBuf, delay_ms: u64) {
         self.enqueue(self.clock.now().mono_ms.saturating_add(delay_ms), Removal::Dir(path));
     }
 
     /// Makes the pending removals under `below` due now, or all of them if it is `None`.
-    pub fn hurry_removals(&self, below: Option<&Path>) {
+    pub(crate) fn hurry_removals(&self, below: Option<&Path>) {
         let is_hurried = |removal: &Removal| below.is_none_or(|dir| removal.is_below(dir));
         let hurry = |((due, id), removal)| ((if is_hurried(&removal) { 0 } else { due }, id), removal);
         for queue in self.removals.lock().queues.values_mut() {

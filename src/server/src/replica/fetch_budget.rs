@@ -20,21 +20,21 @@ pub(super) struct FetchBudget {
 }
 
 impl FetchBudget {
-    pub fn new(plan: MemoryPlan) -> FetchBudget {
+    pub(super) fn new(plan: MemoryPlan) -> FetchBudget {
         FetchBudget { plan, fetchers: Gauge::default(), used_bytes: Gauge::default() }
     }
 
     /// Returns the upper bound for the `max_bytes` of a fetcher's next request.
-    pub fn response_bytes(&self) -> usize {
+    pub(crate) fn response_bytes(&self) -> usize {
         self.plan.replica_fetch_response_bytes(self.fetchers.get())
     }
 
-    pub fn total_bytes(&self) -> usize {
+    pub(super) fn total_bytes(&self) -> usize {
         self.response_bytes().saturating_mul(self.fetchers.get().max(1))
     }
 
     /// Returns how many bytes of records a fetcher may keep for logs that have to restart first.
-    pub fn queued_bytes(&self) -> usize {
+    pub(crate) fn queued_bytes(&self) -> usize {
         self.plan.limit_bytes().map_or(QUEUED_BYTES_MAX, |_| (self.response_bytes() / 2).clamp(1, QUEUED_BYTES_MAX))
     }
 }
@@ -43,12 +43,12 @@ impl FetchBudget {
 pub(super) struct Gauge(Arc<AtomicUsize>);
 
 impl Gauge {
-    pub fn get(&self) -> usize {
+    pub(super) fn get(&self) -> usize {
         self.0.load(Ordering::Relaxed)
     }
 
     /// Adds `amount` until the result is dropped.
-    pub fn add(&self, amount: usize) -> Counted {
+    pub(super) fn add(&self, amount: usize) -> Counted {
         self.0.fetch_add(amount, Ordering::Relaxed);
         Counted { total: Arc::clone(&self.0), amount }
     }

@@ -22,7 +22,7 @@ struct Running {
 
 impl FlushTimer {
     /// Makes sure that the timer fires at `due_mono_ms` or earlier.
-    pub fn set(&mut self, effects: &Arc<EffectRunner>, key: Key, due_mono_ms: u64) {
+    pub(super) fn set(&mut self, effects: &Arc<EffectRunner>, key: Key, due_mono_ms: u64) {
         if self.0.as_ref().is_some_and(|it| it.due_mono_ms <= due_mono_ms && !it.has_fired.load(Ordering::Acquire)) {
             return;
         }

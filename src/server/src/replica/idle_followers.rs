@@ -11,7 +11,7 @@ use std::sync::{Arc, Weak};
 
 /// The fetch that reads a replica for a follower.
 #[derive(Clone, Copy, Debug)]
-pub struct FetchOrigin<'a> {
+pub(crate) struct FetchOrigin<'a> {
     pub connection: usize,
     pub watch: &'a Arc<Watch>,
     pub slot: Slot,

@@ -24,7 +24,7 @@ const GROUP_BYTES: usize = 2 << 20;
 const IDLE_CAPACITY: usize = 16;
 
 /// State that handles messages, several at a time.
-pub trait Handle {
+pub(crate) trait Handle {
     type Message;
 
     /// The size of a message's payload.
@@ -41,7 +41,7 @@ struct Inbox<M> {
 }
 
 #[derive(Debug)]
-pub struct Actor<S: Handle> {
+pub(crate) struct Actor<S: Handle> {
     state: DiskMutex<S>,
     inbox: Mutex<Inbox<S::Message>>,
     capacity: usize,
@@ -49,14 +49,14 @@ pub struct Actor<S: Handle> {
 }
 
 impl<S: Handle> Actor<S> {
-    pub fn new(state: S, capacity: usize) -> Actor<S> {
+    pub(crate) fn new(state: S, capacity: usize) -> Actor<S> {
         let inbox = Mutex::new(Inbox { messages: VecDeque::new(), bytes: 0 });
         Actor { state: DiskMutex::new(state), inbox, capacity, has_capacity: Notify::new() }
     }
 
     /// Enqueues `message`, and drains the inbox unless another thread is doing so. Returns the message if the inbox is
     /// full.
-    pub fn try_send(&self, message: S::Message) -> Result<(), S::Message> {
+    pub(crate) fn try_send(&self, message: S::Message) -> Result<(), S::Message> {
         self.enter(message)?;
         self.drain();
         Ok(())
@@ -64,7 +64,7 @@ impl<S: Handle> Actor<S> {
 
     /// Enqueues `message` without handling it. The caller must call [`Actor::drain`] later. Returns the message if the
     /// inbox is full.
-    pub fn enter(&self, message: S::Message) -> Result<(), S::Message> {
+    pub(crate) fn enter(&self, message: S::Message) -> Result<(), S::Message> {
         let mut inbox = self.inbox.lock();
         let bytes = S::bytes(&message);
         if inbox.messages.len() >= self.capacity || bytes > 0 && inbox.bytes >= GROUP_BYTES {
@@ -76,7 +76,7 @@ impl<S: Handle> Actor<S> {
     }
 
     /// Like [`Actor::try_send`], but waits while the inbox is full.
-    pub async fn send(&self, mut message: S::Message) {
+    pub(crate) async fn send(&self, mut message: S::Message) {
         loop {
             let has_capacity = self.has_capacity.notified();
             match self.try_send(message) {
@@ -89,16 +89,16 @@ impl<S: Handle> Actor<S> {
         }
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.inbox.lock().messages.len()
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
     /// Handles the queued messages, unless another thread is doing so.
-    pub fn drain(&self) {
+    pub(crate) fn drain(&self) {
         // A message may arrive between the owner's last check and its unlock. So check again after unlocking, until the
         // inbox is empty or another thread owns the state.
         while !self.is_empty()
@@ -133,7 +133,7 @@ impl<S: Handle> Actor<S> {
 
     /// Takes the state for a synchronous read or change, waiting for its owner. Messages that came meanwhile are
     /// handled afterwards. For rare operations (deletion, truncation, shutdown).
-    pub fn with<R>(&self, f: impl FnOnce(&mut S) -> R) -> R {
+    pub(crate) fn with<R>(&self, f: impl FnOnce(&mut S) -> R) -> R {
         let result = f(&mut self.state.lock());
         self.drain();
         result

@@ -26,7 +26,7 @@ impl<V> Latest<V> {
     }
 
     /// Puts back a value that was taken, unless a newer one exists.
-    pub fn add_again(&self, key: Key, value: V) {
+    pub(crate) fn add_again(&self, key: Key, value: V) {
         self.waiting.lock().entry(key).or_insert(value);
         self.added.notify_one();
     }

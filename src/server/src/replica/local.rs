@@ -17,27 +17,27 @@ impl TopicReplicas {
 
 /// All local replicas. Invariant: a topic's list never ends with `None`, and a topic without replicas has no list.
 #[derive(Debug, Default)]
-pub struct LocalReplicas {
+pub(crate) struct LocalReplicas {
     topics: HashMap<Uuid, TopicReplicas>,
     /// The replicas of each log directory, for placement and for the periodic work of one directory.
     directories: HashMap<Uuid, HashSet<Key>>,
 }
 
 impl LocalReplicas {
-    pub fn get(&self, (topic_id, index): &(Uuid, i32)) -> Option<&Arc<Replica>> {
+    pub(crate) fn get(&self, (topic_id, index): &(Uuid, i32)) -> Option<&Arc<Replica>> {
         self.topics.get(topic_id)?.get(*index)
     }
 
-    pub fn of_topic(&self, topic_id: Uuid) -> TopicReplicas {
+    pub(crate) fn of_topic(&self, topic_id: Uuid) -> TopicReplicas {
         self.topics.get(&topic_id).cloned().unwrap_or_default()
     }
 
-    pub fn values(&self) -> impl Iterator<Item = &Arc<Replica>> {
+    pub(crate) fn values(&self) -> impl Iterator<Item = &Arc<Replica>> {
         self.topics.values().flat_map(|topic| topic.0.iter().flatten())
     }
 
     /// Adds a replica. A negative partition index is ignored, but never occurs in the metadata.
-    pub fn insert(&mut self, key @ (topic_id, index): Key, replica: Arc<Replica>) {
+    pub(crate) fn insert(&mut self, key @ (topic_id, index): Key, replica: Arc<Replica>) {
         let Ok(index) = usize::try_from(index) else { return };
         let all = Arc::make_mut(&mut self.topics.entry(topic_id).or_default().0);
         if all.len() <= index {
@@ -47,7 +47,7 @@ impl LocalReplicas {
         self.update_directory(key);
     }
 
-    pub fn remove(&mut self, (topic_id, index): &(Uuid, i32)) -> Option<Arc<Replica>> {
+    pub(crate) fn remove(&mut self, (topic_id, index): &(Uuid, i32)) -> Option<Arc<Replica>> {
         let all = Arc::make_mut(&mut self.topics.get_mut(topic_id)?.0);
         let removed = all.get_mut(usize::try_from(*index).ok()?)?.take();
         while all.pop_if(|last| last.is_none()).is_some() {}
@@ -58,16 +58,16 @@ impl LocalReplicas {
         removed
     }
 
-    pub fn in_directory(&self, directory: Uuid) -> impl Iterator<Item = &Arc<Replica>> {
+    pub(crate) fn in_directory(&self, directory: Uuid) -> impl Iterator<Item = &Arc<Replica>> {
         self.directories.get(&directory).into_iter().flatten().filter_map(|key| self.get(key))
     }
 
-    pub fn count_in(&self, directory: Uuid) -> usize {
+    pub(crate) fn count_in(&self, directory: Uuid) -> usize {
         self.directories.get(&directory).map_or(0, HashSet::len)
     }
 
     /// Counts a replica in the directory where it is now. Must be called after a move.
-    pub fn update_directory(&mut self, key: Key) {
+    pub(crate) fn update_directory(&mut self, key: Key) {
         self.directories.values_mut().for_each(|keys| _ = keys.remove(&key));
         if let Some(directory) = self.get(&key).map(|replica| replica.directory()) {
             self.directories.entry(directory).or_default().insert(key);

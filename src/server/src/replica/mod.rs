@@ -26,15 +26,15 @@ pub mod effects;
 mod fetch_budget;
 pub mod fetchers;
 mod flush_timer;
-pub mod idle_followers;
-pub mod inbox;
+pub(crate) mod idle_followers;
+pub(crate) mod inbox;
 pub mod isr;
 mod latest;
-pub mod local;
+pub(crate) mod local;
 pub mod manager;
 mod move_state;
 pub mod moves;
-pub mod producer_bound;
+pub(crate) mod producer_bound;
 mod producer_count;
 pub mod recovery;
 #[allow(clippy::module_inception)]
@@ -42,9 +42,9 @@ pub mod replica;
 pub mod scrub;
 mod scrub_state;
 pub mod space;
-pub mod throttles;
-pub mod validation;
-pub mod waiter;
+pub(crate) mod throttles;
+pub(crate) mod validation;
+pub(crate) mod waiter;
 pub mod watched;
 mod watchers;
 mod work_queue;
@@ -60,7 +60,7 @@ use ottla_storage::log::LogConfig;
 pub type Key = (Uuid, i32);
 
 /// Converts a topic's settings into the configuration of its log.
-pub fn log_config(settings: &TopicSettings) -> LogConfig {
+pub(crate) fn log_config(settings: &TopicSettings) -> LogConfig {
     let unsigned = |n: i32| u32::try_from(n).unwrap_or(0);
     LogConfig {
         segment_bytes: unsigned(settings.segment_bytes),

@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 
 /// A future log as DescribeLogDirs reports it.
 #[derive(Clone, Debug)]
-pub struct FutureReplica {
+pub(crate) struct FutureReplica {
     pub topic: Arc<str>,
     pub index: i32,
     /// Index of the log directory that it is in.
@@ -59,7 +59,7 @@ pub(super) struct Move {
 }
 
 impl Move {
-    pub fn new(replica: &Arc<Replica>, future: FoundFuture) -> Arc<Move> {
+    pub(super) fn new(replica: &Arc<Replica>, future: FoundFuture) -> Arc<Move> {
         Arc::new(Move {
             replica: Arc::clone(replica),
             target: future.directory,
@@ -75,12 +75,12 @@ impl Move {
         })
     }
 
-    pub fn key(&self) -> Key {
+    pub(super) fn key(&self) -> Key {
         (self.replica.topic_id, self.replica.index)
     }
 
     /// Marks a future log that has gone offline as closed, so that the next step reopens it.
-    pub fn look_again(&self) {
+    pub(crate) fn look_again(&self) {
         let mut future = self.future.lock();
         if matches!(&*future, Future::Open(future) if future.log().is_offline()) {
             *future = Future::Closed { clean: false };
@@ -117,7 +117,7 @@ pub(super) struct Throttle {
 }
 
 impl Moves {
-    pub fn new(config: &BrokerConfig, found: BTreeMap<(String, i32), Vec<FoundFuture>>) -> Moves {
+    pub(super) fn new(config: &BrokerConfig, found: BTreeMap<(String, i32), Vec<FoundFuture>>) -> Moves {
         let values = &config.values;
         let samples = f64::from(values.of(keys::ALTER_LOG_DIRS_REPLICATION_QUOTA_WINDOW_NUM));
         let seconds = f64::from(values.of(keys::ALTER_LOG_DIRS_REPLICATION_QUOTA_WINDOW_SIZE_SECONDS));
@@ -135,33 +135,33 @@ impl Moves {
     }
 
     /// Removes and returns the preferred directory of a partition.
-    pub fn take_preferred(&self, topic: &str, index: i32) -> Option<usize> {
+    pub(crate) fn take_preferred(&self, topic: &str, index: i32) -> Option<usize> {
         self.preferred.lock().remove(&(topic.to_owned(), index))
     }
 
     /// Removes and returns the future logs that were found for a partition.
-    pub fn take_found(&self, topic: &str, index: i32) -> Vec<FoundFuture> {
+    pub(crate) fn take_found(&self, topic: &str, index: i32) -> Vec<FoundFuture> {
         self.found.lock().remove(&(topic.to_owned(), index)).unwrap_or_default()
     }
 
     /// Removes and returns the future log that was found for a partition in `directory`.
-    pub fn take_found_in(&self, topic: &str, index: i32, directory: usize) -> Option<FoundFuture> {
+    pub(crate) fn take_found_in(&self, topic: &str, index: i32, directory: usize) -> Option<FoundFuture> {
         let mut found = self.found.lock();
         let futures = found.get_mut(&(topic.to_owned(), index))?;
         futures.iter().position(|future| future.directory == directory).map(|at| futures.swap_remove(at))
     }
 
     /// Remembers a future log, so that a later move can resume it.
-    pub fn leave(&self, topic: &str, index: i32, future: FoundFuture) {
+    pub(super) fn leave(&self, topic: &str, index: i32, future: FoundFuture) {
         self.found.lock().entry((topic.to_owned(), index)).or_default().push(future);
     }
 
     /// Names of partitions of which a future log was found and that were not opened.
-    pub fn found_names(&self) -> Vec<(String, i32)> {
+    pub(crate) fn found_names(&self) -> Vec<(String, i32)> {
         self.found.lock().keys().cloned().collect()
     }
 
-    pub fn forget(&self, which: &Arc<Move>) {
+    pub(super) fn forget(&self, which: &Arc<Move>) {
         let mut moves = self.moves.lock();
         if moves.get(&which.key()).is_some_and(|known| Arc::ptr_eq(known, which)) {
             moves.remove(&which.key());
@@ -169,7 +169,7 @@ impl Moves {
     }
 
     /// Starts and returns the next move, or returns its remaining backoff in milliseconds.
-    pub fn next(&self, now_ms: u64) -> Option<Result<Arc<Move>, u64>> {
+    pub(super) fn next(&self, now_ms: u64) -> Option<Result<Arc<Move>, u64>> {
         let moves = self.moves.lock();
         let waiting = moves.values().filter(|m| !m.begun.load(Ordering::Acquire));
         let next = waiting.min_by_key(|m| m.backoff_until_ms.load(Ordering::Acquire))?;
@@ -182,7 +182,7 @@ impl Moves {
         }
     }
 
-    pub fn is_over(&self, which: &Move) -> bool {
+    pub(super) fn is_over(&self, which: &Move) -> bool {
         self.stopping.load(Ordering::Acquire) || which.is_cancelled.load(Ordering::Acquire)
     }
 }

@@ -13,7 +13,6 @@
 //!   log is kept, and a new request or the next startup resumes it. The copy of a compacted log then starts over.
 //!   Cancelling a move removes its future log.
 
-pub use super::move_state::FutureReplica;
 use super::move_state::{Future, Move};
 use super::{ReplicaManager, log_config};
 use ottla_net::time;

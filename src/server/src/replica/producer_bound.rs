@@ -5,7 +5,7 @@
 
 use super::Replica;
 use super::producer_count::PRODUCERS_MAX;
-pub use super::producer_count::{CountedProducers, ProducerBound};
+pub(crate) use super::producer_count::ProducerBound;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 

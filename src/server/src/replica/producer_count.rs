@@ -22,18 +22,18 @@ impl Default for ProducerBound {
 
 /// One replica's part of the count, until it is dropped.
 #[derive(Debug)]
-pub struct CountedProducers {
+pub(crate) struct CountedProducers {
     bound: Arc<ProducerBound>,
     count: usize,
 }
 
 impl CountedProducers {
-    pub fn new(bound: &Arc<ProducerBound>) -> CountedProducers {
+    pub(crate) fn new(bound: &Arc<ProducerBound>) -> CountedProducers {
         CountedProducers { bound: Arc::clone(bound), count: 0 }
     }
 
     /// Updates the count. Returns whether the caller must schedule [`ProducerBound::enforce`].
-    pub fn set(&mut self, count: usize) -> bool {
+    pub(crate) fn set(&mut self, count: usize) -> bool {
         let before = std::mem::replace(&mut self.count, count);
         let ProducerBound { count: all, due_above } = &*self.bound;
         if count < before {

@@ -513,7 +513,7 @@ impl Replica {
     }
 
     /// Whether the replica is currently a leader or a follower.
-    pub fn has_role(&self) -> bool {
+    pub(crate) fn has_role(&self) -> bool {
         self.published.view.lock().leader_epoch >= 0
     }
 
@@ -521,7 +521,7 @@ impl Replica {
         self.published.view.lock().is_leader
     }
 
-    pub fn has_followers(&self) -> bool {
+    pub(crate) fn has_followers(&self) -> bool {
         self.actor.with(|state| state.has_followers)
     }
 
@@ -558,7 +558,7 @@ impl Replica {
 
     /// Enqueues an append. [`Replica::append_entered`] writes it together with the other queued ones. Returns the
     /// append if the inbox is full.
-    pub fn enter_append(&self, work: QueuedAppend) -> Option<QueuedAppend> {
+    pub(crate) fn enter_append(&self, work: QueuedAppend) -> Option<QueuedAppend> {
         match self.actor.enter(Message::Append(work)) {
             Err(Message::Append(work)) => Some(work),
             // The inbox returns the same message, so it cannot be a `Park`.
@@ -574,13 +574,13 @@ impl Replica {
     }
 
     /// Writes the queued appends, unless another thread is doing so.
-    pub fn append_entered(&self) {
+    pub(crate) fn append_entered(&self) {
         self.actor.drain();
     }
 
     /// Appends on behalf of this node and waits for the owner, not for replication. The result is the append's own; the
     /// second value is the high watermark after it. Fails with a leadership error if the log does not end at `end`.
-    pub fn append_now(
+    pub(crate) fn append_now(
         &self,
         end: Option<i64>,
         work: impl FnOnce(ProduceToken) -> PartitionAppend<ProduceToken>,
@@ -601,7 +601,7 @@ impl Replica {
     }
 
     /// See [`Partition::start_verification`].
-    pub fn start_verification(
+    pub(crate) fn start_verification(
         &self,
         producer: Producer,
         sequence: i32,
@@ -616,7 +616,7 @@ impl Replica {
 
     /// Records a follower's fetch. If the follower is idle, returns a `Presence`, and its fetch session may skip this
     /// replica until the replica marks a change.
-    pub fn on_follower_fetch(&self, fetch: FollowerFetch, origin: FetchOrigin<'_>) -> Option<Arc<Presence>> {
+    pub(crate) fn on_follower_fetch(&self, fetch: FollowerFetch, origin: FetchOrigin<'_>) -> Option<Arc<Presence>> {
         self.actor.with(|state| {
             let now = state.clock.now();
             let done = state.partition.on_follower_fetch(fetch, now);
@@ -642,7 +642,7 @@ impl Replica {
     }
 
     /// Handles the controller's response to an ISR proposal, or the absence of one.
-    pub fn on_isr_response(
+    pub(crate) fn on_isr_response(
         &self,
         proposal: &IsrProposal,
         response: Result<AlteredPartition, KafkaError>,
@@ -684,14 +684,14 @@ impl Replica {
     }
 
     /// Requests the sync that `flush.messages` requires.
-    pub fn request_flush(&self) {
+    pub(crate) fn request_flush(&self) {
         self.actor.with(State::request_flush);
     }
 
     /// Raises the log start offset to `offset`, for a coordinator whose later records supersede the earlier ones. The
     /// later records are synced first, so that a power failure cannot lose both. After an error, the next pruning tries
     /// again.
-    pub async fn prune(&self, offset: i64) {
+    pub(crate) async fn prune(&self, offset: i64) {
         const POLL_INTERVAL: std::time::Duration = std::time::Duration::from_millis(100);
         const POLLS_MAX: usize = 600;
         let flushing = self.actor.with(|state| {
@@ -764,12 +764,12 @@ impl Replica {
     }
 
     /// See [`Partition::awaits_confirmation`].
-    pub fn awaits_confirmation(&self) -> bool {
+    pub(crate) fn awaits_confirmation(&self) -> bool {
         !self.view().log.lost.is_empty() && self.actor.with(|state| state.partition.awaits_confirmation())
     }
 
     /// See [`Partition::on_leader_corrupt`].
-    pub fn on_leader_corrupt(
+    pub(crate) fn on_leader_corrupt(
         &self,
         asked: &FetchPosition,
         lost: Option<OffsetAndEpoch>,
@@ -778,7 +778,7 @@ impl Replica {
     }
 
     /// See [`Partition::start_after_remote`].
-    pub fn start_after_remote(
+    pub(crate) fn start_after_remote(
         &self,
         asked: &FetchPosition,
         remote: Range<i64>,
@@ -807,7 +807,7 @@ impl Replica {
     }
 
     /// See [`Partition::on_registration`].
-    pub fn on_registration(&self, registration: &PartitionRegistration) {
+    pub(crate) fn on_registration(&self, registration: &PartitionRegistration) {
         self.actor.with(|state| {
             state.partition.on_registration(registration);
             if state.partition.has_unnoted_isr() {
@@ -834,7 +834,7 @@ impl Replica {
     }
 
     /// See [`Partition::finish_accepting_loss`]. Returns whether the segments were replaced.
-    pub fn finish_accepting_loss(&self, replacement: Replacement) -> Result<bool, LogError> {
+    pub(crate) fn finish_accepting_loss(&self, replacement: Replacement) -> Result<bool, LogError> {
         self.actor.with(|state| {
             let now = state.clock.now();
             let finished = state.partition.finish_accepting_loss(replacement, now);
@@ -865,7 +865,7 @@ impl Replica {
 
     /// Stops accepting appends, completes all waiting requests, and runs `f` under the same lock. Called when the
     /// replica is removed or the node stops.
-    pub fn retire<R>(&self, f: impl FnOnce(&mut Partition<ProduceToken, Parked>, Now) -> R) -> R {
+    pub(crate) fn retire<R>(&self, f: impl FnOnce(&mut Partition<ProduceToken, Parked>, Now) -> R) -> R {
         self.actor.with(|state| {
             let now = state.clock.now();
             let done = state.partition.go_offline();
@@ -917,7 +917,7 @@ impl Replica {
     }
 
     /// Whether `token` belongs to a flush of the current log, and not of a log that has been replaced.
-    pub fn is_current(&self, token: FlushToken) -> bool {
+    pub(crate) fn is_current(&self, token: FlushToken) -> bool {
         self.actor.with(|state| state.partition.log().is_current(token))
     }
 
@@ -926,7 +926,7 @@ impl Replica {
     }
 
     /// Takes note that the records of `token` are on the disk.
-    pub fn on_flushed(&self, token: FlushToken) {
+    pub(crate) fn on_flushed(&self, token: FlushToken) {
         self.actor.with(|state| {
             let now = state.clock.now();
             let done = state.partition.on_flushed(token, now);

@@ -5,7 +5,6 @@
 //!
 //! Invariant: it has no timer between passes. The periodic retention check tells it when the next one is due.
 
-pub use super::scrub_state::ScrubState;
 use super::{Replica, ReplicaManager};
 use ottla_net::time;
 use ottla_storage::log::{Impact, ReadError, Scrub, ScrubScope};

@@ -8,7 +8,7 @@ use std::sync::atomic::AtomicU64;
 use tokio::sync::Notify;
 
 #[derive(Debug, Default)]
-pub struct ScrubState {
+pub(crate) struct ScrubState {
     /// Logs with old records, until their first pass.
     pub(super) opened: Mutex<Vec<Weak<Replica>>>,
     pub(super) has_opened: Notify,

@@ -78,7 +78,7 @@ impl DirSpace {
     }
 
     /// Whether users' records are rejected because the volume is down to its margin.
-    pub fn is_short(&self) -> bool {
+    pub(crate) fn is_short(&self) -> bool {
         self.is_short.load(Ordering::Acquire) && !self.is_offline.load(Ordering::Acquire)
     }
 
@@ -88,7 +88,7 @@ impl DirSpace {
     }
 
     /// Counts `bytes` that are about to be appended. False if they would reach into the margin.
-    pub fn charge(&self, bytes: usize, mono_ms: u64) -> bool {
+    pub(crate) fn charge(&self, bytes: usize, mono_ms: u64) -> bool {
         if self.is_short() {
             return false;
         }
@@ -103,17 +103,17 @@ impl DirSpace {
     }
 
     /// Whether a move or a repair may copy `bytes` into the directory. This measures the volume.
-    pub fn admits_copy(&self, bytes: u64) -> bool {
+    pub(crate) fn admits_copy(&self, bytes: u64) -> bool {
         !self.is_short_of_space() && self.measure().is_none_or(|volume| volume.admits_copy(bytes))
     }
 
     /// As [`Self::admits_copy`]. The repair of an internal topic may also use half of what is left of the margin.
-    pub fn admits_repair(&self, bytes: u64, may_use_margin: bool) -> bool {
+    pub(crate) fn admits_repair(&self, bytes: u64, may_use_margin: bool) -> bool {
         self.admits_copy(bytes) || may_use_margin && self.measure().is_none_or(|it| it.usable_bytes / 2 >= bytes)
     }
 
     /// Whether the compaction of a user's topic may continue. This measures the volume.
-    pub fn admits_compaction(&self) -> bool {
+    pub(crate) fn admits_compaction(&self) -> bool {
         self.measure().is_none_or(|volume| volume.admits_compaction(self.is_short()))
     }
 

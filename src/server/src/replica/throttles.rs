@@ -34,7 +34,7 @@ impl Throttle {
     }
 
     /// Whether the quota applies to `replica`.
-    pub fn covers(&self, replica: &Replica) -> bool {
+    pub(crate) fn covers(&self, replica: &Replica) -> bool {
         self.is_in_use()
             && self.topics.read().get(&*replica.topic).is_some_and(|replicas| replicas.contains(replica.index))
     }
@@ -45,7 +45,7 @@ impl Throttle {
     }
 
     /// Whether throttled replicas have to wait, unless they are in sync.
-    pub fn is_exceeded(&self) -> bool {
+    pub(crate) fn is_exceeded(&self) -> bool {
         self.is_in_use() && self.quota.lock().is_exceeded(self.clock.now().mono_ms)
     }
 
@@ -96,7 +96,7 @@ impl Throttles {
     }
 
     /// Updates which replicas of a topic are throttled. A deleted topic has none.
-    pub fn set_topic(&self, topic: &str, image: &MetadataImage) {
+    pub(crate) fn set_topic(&self, topic: &str, image: &MetadataImage) {
         self.leader.set_topic(topic, image);
         self.follower.set_topic(topic, image);
     }

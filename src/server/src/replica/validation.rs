@@ -29,7 +29,7 @@ const CODEC_BITS: u8 = 0x07;
 
 /// Validates a batch: inline, or on the blocking pool when it takes long. Other requests of the connection wait either
 /// way, because its batches must be appended in order. `None` when the pool is gone.
-pub async fn validate(
+pub(crate) async fn validate(
     replica: &Arc<Replica>,
     settings: &Arc<TopicSettings>,
     records: &Bytes,
@@ -75,7 +75,7 @@ fn too_large(denied: Denied) -> ProduceError {
 }
 
 /// Runs a walk over a batch's records where [`validate`] would. `walk` gets the most bytes that it may decompress.
-pub async fn walk_records<T: Send + 'static>(
+pub(crate) async fn walk_records<T: Send + 'static>(
     walk: impl Fn(usize) -> Result<T, BatchError> + Send + 'static,
 ) -> Option<Result<T, BatchError>> {
     match work_memory::inline(|| walk(INLINE_BYTES)) {

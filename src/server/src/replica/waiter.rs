@@ -32,7 +32,7 @@ impl FetchWaiter {
     }
 
     /// Cancels the wait, as after a timeout.
-    pub fn cancel(&self) {
+    pub(crate) fn cancel(&self) {
         self.done.store(true, Ordering::Release);
     }
 }
@@ -60,7 +60,7 @@ impl FetchWait for Parked {
 
 /// Cancels a waiter when the fetch that made it ends, whichever way it ends.
 #[derive(Debug)]
-pub struct CancelOnDrop(pub Arc<FetchWaiter>);
+pub(crate) struct CancelOnDrop(pub Arc<FetchWaiter>);
 
 impl Drop for CancelOnDrop {
     fn drop(&mut self) {

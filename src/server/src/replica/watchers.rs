@@ -12,7 +12,7 @@ use std::sync::{Arc, Weak};
 
 /// The fetchers of one replica.
 #[derive(Debug, Default)]
-pub struct Watchers(Mutex<SmallVec<[Watcher; 1]>>);
+pub(crate) struct Watchers(Mutex<SmallVec<[Watcher; 1]>>);
 
 #[derive(Debug)]
 struct Watcher {
@@ -23,7 +23,7 @@ struct Watcher {
 
 impl Watchers {
     /// Marks future changes under `slot` of `watch`, up to the first one that moves `bound` or changes the role.
-    pub fn add(&self, watch: &Arc<Watch>, slot: Slot, bound: ReadBound) {
+    pub(crate) fn add(&self, watch: &Arc<Watch>, slot: Slot, bound: ReadBound) {
         let mut all = self.0.lock();
         if let Some(known) = all.iter_mut().find(|known| known.watch.as_ptr() == Arc::as_ptr(watch)) {
             if known.slot != slot {
@@ -42,7 +42,7 @@ impl Watchers {
     }
 
     /// Frees the entries of fetchers that are gone. On a quiet partition, no change removes them.
-    pub fn prune(&self) {
+    pub(crate) fn prune(&self) {
         let mut all = self.0.lock();
         all.retain(|watcher| watcher.watch.strong_count() > 0);
         all.shrink_to_fit();
@@ -58,7 +58,7 @@ impl Watchers {
     }
 
     /// Tells all fetchers that `view` has replaced `before`.
-    pub fn mark(&self, before: &PartitionView, view: &PartitionView) {
+    pub(crate) fn mark(&self, before: &PartitionView, view: &PartitionView) {
         let is_same_role = view.leader_epoch == before.leader_epoch && view.is_leader == before.is_leader;
         self.0.lock().retain(|watcher| {
             let Some(watch) = watcher.watch.upgrade() else { return false };

@@ -132,7 +132,7 @@ impl ConnectionInfo {
     ///
     /// Every connection of a `Dialer` announces itself. Kafka's brokers do not, and are known once they have
     /// fetched as followers. With an authorizer, both ways need CLUSTER_ACTION.
-    pub fn is_of_node(&self) -> bool {
+    pub(crate) fn is_of_node(&self) -> bool {
         self.is_controller
             || self.follower.load(Ordering::Relaxed) >= 0
             || self.announced_node.load(Ordering::Relaxed) && self.may_act_as_node()
@@ -162,12 +162,12 @@ impl ConnectionInfo {
     }
 
     /// Returns the id by which share sessions know the connection. They learn of its end before the id can be reused.
-    pub fn share_id(&self) -> u64 {
+    pub(crate) fn share_id(&self) -> u64 {
         self.shares.store(true, Ordering::Relaxed);
         std::ptr::from_ref(self).addr() as u64
     }
 
-    pub fn listener_type(&self) -> Listener {
+    pub(crate) fn listener_type(&self) -> Listener {
         if self.is_controller { Listener::Controller } else { Listener::Broker }
     }
 }
@@ -203,7 +203,7 @@ impl Cork {
 
     /// Removes the cork, and writes the appends that were held back.
     #[inline]
-    pub fn take_off(&self) {
+    pub(crate) fn take_off(&self) {
         if self.is_on.load(Ordering::Relaxed) {
             self.is_on.store(false, Ordering::Relaxed);
             // Take the list first, so that its lock is not held during the writes.
@@ -357,20 +357,20 @@ impl RequestContext {
 
     /// Returns the error that a test injects for `target`. Handlers call it where they check no permission.
     #[inline]
-    pub fn injected(&self, target: FaultTarget<'_>) -> Result<(), KafkaError> {
+    pub(crate) fn injected(&self, target: FaultTarget<'_>) -> Result<(), KafkaError> {
         let Some(tap) = &self.tap else { return Ok(()) };
         tap.meet(self.node(), &self.header, self.connection.peer, target)?;
         Racing::of(self).map_or(Ok(()), |racing| racing.check_target(target))
     }
 
     /// Whether the node acts as an older release, which lists the APIs of this feature and has it switched off.
-    pub fn predates(&self, feature: &str) -> bool {
+    pub(crate) fn predates(&self, feature: &str) -> bool {
         self.connection.as_version().is_some_and(|release| as_version::finalized(release, feature) == 0)
     }
 
     /// Maps the error of a member's heartbeat. Clients treat a missing group as fatal, so they are made to rejoin if a
     /// test control has removed it.
-    pub fn for_member(&self, member_epoch: i32, failure: ApiError) -> ApiError {
+    pub(crate) fn for_member(&self, member_epoch: i32, failure: ApiError) -> ApiError {
         let is_removed = self.node().has_forgotten_clients();
         match failure.error {
             KafkaError::GroupIdNotFound if is_removed && member_epoch != 0 => {
@@ -381,7 +381,7 @@ impl RequestContext {
     }
 
     /// Tells the test controls that a member has received a response from its coordinator.
-    pub fn on_member_response(&self, group_id: &str, member_id: &str) {
+    pub(crate) fn on_member_response(&self, group_id: &str, member_id: &str) {
         if let Some(controls) = &self.node().testing.controls {
             controls.consumers.on_responded(group_id, member_id, &self.connection.activity);
         }
@@ -389,12 +389,12 @@ impl RequestContext {
 
     /// Returns the stage of the pause, if a reset is withholding records from clients until all group members know
     /// about the reset.
-    pub fn fetch_pause(&self) -> Option<Pause> {
+    pub(crate) fn fetch_pause(&self) -> Option<Pause> {
         self.tap.as_ref().and(self.node().testing.controls.as_ref())?.consumers.paused()
     }
 
     /// Whether an injected fault may apply to this request.
-    pub fn may_be_hit(&self) -> bool {
+    pub(crate) fn may_be_hit(&self) -> bool {
         let Some(controls) = self.tap.as_ref().and(self.node().testing.controls.as_ref()) else { return false };
         controls
             .faults
@@ -404,7 +404,7 @@ impl RequestContext {
     }
 
     /// Counts the errors of a response with records. Other responses are scanned for theirs.
-    pub fn count_errors(&self, api: &'static str, codes: impl Iterator<Item = i16>) {
+    pub(crate) fn count_errors(&self, api: &'static str, codes: impl Iterator<Item = i16>) {
         let metrics = &self.node().metrics;
         let Some(tap) = &self.tap else { return metrics.count_errors(api, || ErrorCounts::from_iter(codes)) };
         let counts = ErrorCounts::from_iter(codes);
@@ -420,7 +420,7 @@ impl RequestContext {
     }
 
     /// Tells the logs of requests that a topic, known by its id or else by its name, gets the error `code`.
-    pub fn note_topic_error(&self, name: &str, id: Uuid, code: i16) {
+    pub(crate) fn note_topic_error(&self, name: &str, id: Uuid, code: i16) {
         let Some(tap) = self.tap.as_ref().filter(|_| code != 0) else { return };
         let image = self.node().metadata.image();
         tap.note_failed(Resource::Topic(image.topic_name(id).map_or(name, |known| &**known)));
@@ -460,7 +460,7 @@ impl RequestContext {
     }
 
     /// Returns the operations that the caller may perform on a resource, as a field of bits.
-    pub fn authorized_operations(&self, resource: Resource<'_>) -> i32 {
+    pub(crate) fn authorized_operations(&self, resource: Resource<'_>) -> i32 {
         let Some(Caller { principal, address, .. }) = self.caller() else { return 0 };
         match &self.node().security.authorization {
             Some(all) => all.with(|acls| acls.allowed_operations(principal, *address, resource)),
@@ -486,7 +486,7 @@ impl RequestContext {
         format!("/{}", self.connection.peer.ip().to_canonical())
     }
 
-    pub fn group_context(&self) -> ottla_coordinator::group::api::Requester {
+    pub(crate) fn group_context(&self) -> ottla_coordinator::group::api::Requester {
         ottla_coordinator::group::api::Requester {
             api_version: self.version(),
             client_id: self.client_id().to_owned(),
@@ -500,7 +500,7 @@ impl RequestContext {
     }
 
     /// Encodes a response frame whose body `encode` writes.
-    pub fn reply_with(&self, encode: impl FnOnce(&mut BytesMut, i16) -> Result<(), String>) -> Reply {
+    pub(crate) fn reply_with(&self, encode: impl FnOnce(&mut BytesMut, i16) -> Result<(), String>) -> Reply {
         let mut out = BytesMut::with_capacity(256);
         out.put_i32(0);
         put_response_header(&self.header, &mut out);
@@ -524,7 +524,7 @@ impl RequestContext {
     }
 
     /// Encodes a response frame in parts, so that `encode` can add records without copying them.
-    pub fn reply_in_parts(&self, encode: impl FnOnce(&mut FrameBuilder, i16) -> Result<(), String>) -> Reply {
+    pub(crate) fn reply_in_parts(&self, encode: impl FnOnce(&mut FrameBuilder, i16) -> Result<(), String>) -> Reply {
         let mut start = BytesMut::with_capacity(256);
         start.put_i32(0);
         put_response_header(&self.header, &mut start);

@@ -208,7 +208,7 @@ impl Output {
     }
 
     /// Writes like [`Output::poll_write`], but uses `sendfile` where possible.
-    pub fn poll_send(&mut self, cx: &mut Context<'_>, socket: &mut TcpStream) -> Poll<io::Result<usize>> {
+    pub(crate) fn poll_send(&mut self, cx: &mut Context<'_>, socket: &mut TcpStream) -> Poll<io::Result<usize>> {
         while self.chunk_at == self.chunk.len() && self.reading.is_none() && self.starts_with_cached_file()? {
             ready!(socket.poll_write_ready(cx))?;
             match socket.try_io(Interest::WRITABLE, || self.send(socket)) {
@@ -265,7 +265,7 @@ impl Output {
 
     /// Writes as much as the socket takes; ready with the number of bytes, which is not 0, or an error. A file that turns out
     /// to be shorter than planned is an error: its length has been announced.
-    pub fn poll_write<S: AsyncWrite + Unpin>(
+    pub(crate) fn poll_write<S: AsyncWrite + Unpin>(
         &mut self,
         cx: &mut Context<'_>,
         stream: &mut S,

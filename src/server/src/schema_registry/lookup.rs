@@ -22,7 +22,7 @@ use std::sync::Arc;
 const TEXT_BYTES_MAX: usize = 500;
 
 /// Returns the verdict for a request that had arrived at `arrived`: from the cache, or else from the registry.
-pub async fn verdict(node: &Arc<Node>, question: &Question, arrived: Instant) -> Verdict {
+pub(crate) async fn verdict(node: &Arc<Node>, question: &Question, arrived: Instant) -> Verdict {
     loop {
         let (known, lookup) = node.schema_verdicts.get(question, arrived, Instant::now());
         if let Some(lookup) = lookup {

@@ -3,5 +3,5 @@
 //! runs it. `others` detects another registry.
 
 pub mod calls;
-pub mod lookup;
+pub(crate) mod lookup;
 mod others;

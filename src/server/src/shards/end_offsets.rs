@@ -13,7 +13,7 @@ const CONSUMER: i32 = -1;
 
 impl GroupCoordinators {
     /// Returns the end offsets of distinct partitions of a topic. Each leader is asked once, this node like any other.
-    pub async fn end_offsets(&self, topic: &str, partitions: &[i32]) -> BTreeMap<i32, Result<i64, KafkaError>> {
+    pub(crate) async fn end_offsets(&self, topic: &str, partitions: &[i32]) -> BTreeMap<i32, Result<i64, KafkaError>> {
         let image = self.host.metadata.image_full();
         let mut found = BTreeMap::new();
         let mut by_leader = BTreeMap::<i32, Vec<i32>>::new();

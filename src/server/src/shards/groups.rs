@@ -106,21 +106,21 @@ impl GroupCoordinators {
     }
 
     /// Whether configuration and `group.version` allow consumer groups.
-    pub fn has_consumer_protocol(&self) -> bool {
+    pub(crate) fn has_consumer_protocol(&self) -> bool {
         self.kind.has_consumer_protocol && self.host.metadata.latest().feature_level(GROUP_VERSION) >= 1
     }
 
     /// Whether configuration and `streams.version` allow streams groups.
-    pub fn has_streams_protocol(&self) -> bool {
+    pub(crate) fn has_streams_protocol(&self) -> bool {
         self.kind.has_streams_protocol && self.host.metadata.latest().feature_level(STREAMS_VERSION) >= 1
     }
 
-    pub async fn describe_streams_group(&self, group: &str) -> Result<StreamsGroup, ApiError> {
+    pub(crate) async fn describe_streams_group(&self, group: &str) -> Result<StreamsGroup, ApiError> {
         self.copy(group, |coordinator, id| coordinator.describe_streams_group(id)).await.map_err(ApiError::bare)?
     }
 
     /// Returns the type of a group, or `None` if it does not exist.
-    pub async fn type_of(&self, group: &str) -> Result<Option<GroupType>, KafkaError> {
+    pub(crate) async fn type_of(&self, group: &str) -> Result<Option<GroupType>, KafkaError> {
         self.copy(group, |coordinator, id| {
             let classic = coordinator.classic_group(id).map(|_| GroupType::Classic);
             let consumer = coordinator.consumer_group(id).map(|_| GroupType::Consumer);
@@ -140,7 +140,7 @@ impl GroupCoordinators {
     }
 
     /// Builds a response that costs `steps`. For a large one, another thread takes over this worker's tasks meanwhile.
-    pub async fn make_response<R>(&self, steps: usize, make: impl FnOnce() -> R) -> R {
+    pub(crate) async fn make_response<R>(&self, steps: usize, make: impl FnOnce() -> R) -> R {
         if steps < STEPS_LARGE {
             return make();
         }
@@ -149,23 +149,23 @@ impl GroupCoordinators {
     }
 
     /// Waits for a turn to compile or match the patterns of a consumer group. `None` when too many wait for that.
-    pub async fn turn_to_match(&self) -> Option<SemaphorePermit<'_>> {
+    pub(crate) async fn turn_to_match(&self) -> Option<SemaphorePermit<'_>> {
         let _place = self.kind.line.try_acquire().ok()?;
         self.kind.matching.acquire().await.ok()
     }
 
-    pub fn on_regexes_resolved(&self, matches: ResolvedRegexes) {
+    pub(crate) fn on_regexes_resolved(&self, matches: ResolvedRegexes) {
         if let Some(index) = self.partition_for(&matches.group_id) {
             self.notify(index, GroupRequest::ResolvedRegexes(matches));
         }
     }
 
-    pub async fn describe_consumer_group(&self, group: &str) -> Result<Undescribed, ApiError> {
+    pub(crate) async fn describe_consumer_group(&self, group: &str) -> Result<Undescribed, ApiError> {
         self.copy(group, |coordinator, id| coordinator.describe_consumer_group(id)).await.map_err(ApiError::bare)?
     }
 
     /// Describes one share group. The outer error is the coordinator's, and the inner error is the group's.
-    pub async fn describe_share_group(&self, group: &str) -> Result<Result<Undescribed, ApiError>, KafkaError> {
+    pub(crate) async fn describe_share_group(&self, group: &str) -> Result<Result<Undescribed, ApiError>, KafkaError> {
         self.copy(group, |coordinator, id| coordinator.describe_share_group(id)).await
     }
 
@@ -175,7 +175,7 @@ impl GroupCoordinators {
     }
 
     /// The time after which a share group retries an initialization that has had no result.
-    pub fn initialize_retry_interval(&self) -> Duration {
+    pub(crate) fn initialize_retry_interval(&self) -> Duration {
         Duration::from_millis(self.kind.config.share.initialize_retry_interval_ms)
     }
 

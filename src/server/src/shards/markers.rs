@@ -62,7 +62,7 @@ impl Transactions {
     /// Appends each (marker, topic, partition) on this node, and waits until the in-sync replicas have it. Returns an
     /// error code for each. Only codes that Kafka's coordinator expects are used, because it abandons the transaction
     /// on any other.
-    pub async fn write_markers(&self, markers: &[(Marker, &str, i32)]) -> Vec<KafkaError> {
+    pub(crate) async fn write_markers(&self, markers: &[(Marker, &str, i32)]) -> Vec<KafkaError> {
         let mut writing = Vec::with_capacity(markers.len());
         for (marker, topic, index) in markers {
             writing.push(self.begin_to_write(*marker, topic, *index).await);

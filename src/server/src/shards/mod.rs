@@ -12,10 +12,10 @@ pub mod group_status;
 pub mod groups;
 mod markers;
 pub mod persister;
-pub mod producing;
+pub(crate) mod producing;
 pub mod runtime;
 pub mod schemas;
-pub mod share_states;
+pub(crate) mod share_states;
 pub mod transactions;
 mod verification;
 

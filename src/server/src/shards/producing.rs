@@ -23,7 +23,7 @@ const TIMEOUT_MS: u16 = 30_000;
 const PRODUCE_VERSION: i16 = 13;
 
 #[derive(Clone, Copy, Debug)]
-pub struct Producer<'a> {
+pub(crate) struct Producer<'a> {
     pub node_id: i32,
     pub replicas: &'a ReplicaManager,
     pub brokers: &'a Brokers,
@@ -31,7 +31,7 @@ pub struct Producer<'a> {
 
 impl Producer<'_> {
     /// Writes a batch, without retries. After an error the batch may have been appended all the same.
-    pub async fn send(&self, topic: &TopicImage, index: i32, batch: Bytes, now: Now) -> Result<(), KafkaError> {
+    pub(crate) async fn send(&self, topic: &TopicImage, index: i32, batch: Bytes, now: Now) -> Result<(), KafkaError> {
         match topic.partition(index).map_or(-1, |partition| partition.leader) {
             leader if leader == self.node_id => self.append(topic, index, batch, now).await,
             leader => self.produce(leader, topic, index, batch).await,

@@ -121,7 +121,7 @@ pub struct Host {
 
 /// How a coordinator uses its topic.
 #[derive(Debug)]
-pub struct LogUse {
+pub(crate) struct LogUse {
     pub compression: Compression,
     pub write_timeout_ms: u64,
     pub load_buffer_bytes: u32,

@@ -105,7 +105,7 @@ impl Schemas {
     }
 
     /// Answers from this node's replica, leader or not, if the request is for a schema whose id is committed there.
-    pub async fn read_locally(self: &Arc<Self>, replica: Arc<Replica>, request: Request) -> Option<Reply> {
+    pub(crate) async fn read_locally(self: &Arc<Self>, replica: Arc<Replica>, request: Request) -> Option<Reply> {
         let mut copy = Arc::clone(&self.kind.local_copy).lock_owned().await;
         let this = Arc::clone(self);
         let reading = tokio::task::spawn_blocking(move || {
@@ -124,7 +124,7 @@ impl Schemas {
     }
 
     /// Frees the memory of [`Schemas::read_locally`], once a leader answers again.
-    pub fn drop_local_copy(&self) {
+    pub(crate) fn drop_local_copy(&self) {
         if let Some(copy) = self.kind.local_copy.try_lock().ok().and_then(|mut copy| copy.take()) {
             self.host.runtime.spawn_blocking(move || drop(copy));
         }

@@ -66,7 +66,7 @@ impl Transactions {
     }
 
     /// The part of [`Transactions::verify`] that does not wait. A guarded check must not be used before the coordinator confirms it.
-    pub fn start_verification(
+    pub(crate) fn start_verification(
         &self,
         producer: Producer,
         protocol: ClientProtocol,
@@ -83,7 +83,7 @@ impl Transactions {
     }
 
     /// Asks the coordinator about the guarded `checks`, and replaces those that it rejects.
-    pub async fn finish_verification(
+    pub(crate) async fn finish_verification(
         self: &Arc<Self>,
         id: &str,
         producer: Producer,

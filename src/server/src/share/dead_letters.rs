@@ -42,7 +42,7 @@ static TURNS: Semaphore = Semaphore::const_new(16);
 
 /// Whether the group has a dead-letter topic, so that its records pass through the ARCHIVING state. Only [`enqueue`]
 /// checks that the topic is usable.
-pub fn is_enabled(image: &MetadataImage, group_id: &str) -> bool {
+pub(crate) fn is_enabled(image: &MetadataImage, group_id: &str) -> bool {
     image.feature_level(SHARE_VERSION) >= SINCE_SHARE_VERSION && !of_group(image, group_id, TOPIC_NAME).is_empty()
 }
 
@@ -51,7 +51,7 @@ pub fn is_enabled(image: &MetadataImage, group_id: &str) -> bool {
 /// topic only once.
 ///
 /// Precondition: `ranges` is sorted and not empty.
-pub async fn enqueue(node: &Node, key: &SharePartitionKey, ranges: &[DlqRange]) -> Result<i64, ApiError> {
+pub(crate) async fn enqueue(node: &Node, key: &SharePartitionKey, ranges: &[DlqRange]) -> Result<i64, ApiError> {
     let topic = node.metadata.image().topic_name(key.topic_id).cloned();
     let topic = topic.unwrap_or_else(|| uuid_to_text(key.topic_id).into());
     let letters = DlqRecords { key: key.clone(), topic, ranges: ranges.into() };

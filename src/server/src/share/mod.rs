@@ -1,7 +1,7 @@
 //! Share groups at the leaders of partitions (KIP-932): [`partitions`] drives their state machines, [`read`] hands out
 //! records, [`dead_letters`] copies those that a group gives up. What they keep is in [`crate::node::shares`].
 
-pub mod dead_letters;
+pub(crate) mod dead_letters;
 mod loading;
 pub mod partitions;
-pub mod read;
+pub(crate) mod read;

@@ -105,7 +105,7 @@ pub fn open(
 }
 
 /// Asks for the validation of partitions that have entered a session of the group.
-pub fn on_entered(node: &Arc<Node>, group_id: &Arc<str>, ids: &[PartitionId], settings: &Settings) {
+pub(crate) fn on_entered(node: &Arc<Node>, group_id: &Arc<str>, ids: &[PartitionId], settings: &Settings) {
     for handle in ids.iter().filter_map(|id| find(node, &key_of(group_id, *id))) {
         let mut state = handle.state.lock();
         state.needs_validation = true;
@@ -437,7 +437,7 @@ pub fn release(node: &Arc<Node>, member: &MemberKey, id: PartitionId) -> bool {
 }
 
 /// Closes the share sessions of a closed connection, and drops the partitions of groups that have no session left.
-pub fn on_disconnected(node: &Arc<Node>, connection: u64) {
+pub(crate) fn on_disconnected(node: &Arc<Node>, connection: u64) {
     let members = node.shares.sessions.lock().of_connection(connection);
     node.metrics.share_session_evictions.mark(members.len());
     members.iter().for_each(|member| close_session(node, member));

@@ -19,7 +19,7 @@ const REMOTE_BYTES: u32 = 1 << 20;
 
 /// The records that a member has acquired in one partition.
 #[derive(Debug, Default)]
-pub struct Taken {
+pub(crate) struct Taken {
     pub acquired: Vec<Acquired>,
     /// The batches that contain the acquired records.
     pub records: FetchPlan,
@@ -27,7 +27,7 @@ pub struct Taken {
 
 /// One member's read, with the limits that are left.
 #[derive(Debug)]
-pub struct Reading<'a> {
+pub(crate) struct Reading<'a> {
     pub node: &'a Arc<Node>,
     pub settings: &'a Settings,
     pub wanted: AcquireRequest,
@@ -38,7 +38,7 @@ pub struct Reading<'a> {
 
 impl Reading<'_> {
     /// Acquires available records of `view` for the member, and subtracts them from the remaining limits.
-    pub fn take(
+    pub(crate) fn take(
         &mut self,
         handle: &Arc<SharePartitionHandle>,
         replica: &Arc<Replica>,

@@ -27,12 +27,12 @@ pub const REGISTRY_API: &str = "SchemaRegistry";
 
 /// Whether failed requests are logged.
 #[inline]
-pub fn are_logged() -> bool {
+pub(crate) fn are_logged() -> bool {
     loggers::PROCESS.logs_requests()
 }
 
 /// Whether the error is a step of the protocol, which healthy clients get too.
-pub fn is_routine(api: &str, error: KafkaError) -> bool {
+pub(crate) fn is_routine(api: &str, error: KafkaError) -> bool {
     use KafkaError::*;
     match error {
         MemberIdRequired | RebalanceInProgress | CoordinatorLoadInProgress | ConcurrentTransactions => true,
@@ -46,7 +46,7 @@ pub fn is_routine(api: &str, error: KafkaError) -> bool {
 }
 
 /// Whether the error only sends a client to another broker, or asks it to wait for one. Every failover gives many.
-pub fn is_redirection(error: KafkaError) -> bool {
+pub(crate) fn is_redirection(error: KafkaError) -> bool {
     use KafkaError::*;
     matches!(
         error,

@@ -17,9 +17,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tracing::level_filters::LevelFilter;
 
 /// Kafka's name of the logger above all others.
-pub const ROOT: &str = "root";
+pub(crate) const ROOT: &str = "root";
 /// Logs each failed request at DEBUG.
-pub const REQUESTS: &str = "kafka.request.logger";
+pub(crate) const REQUESTS: &str = "kafka.request.logger";
 
 /// `LogLevelConfig.VALID_LOG_LEVELS` and `OFF`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ impl Level {
     }
 
     /// Parses a level that Kafka lets an administrator set. The match is case-sensitive.
-    pub fn settable(text: &str) -> Option<Level> {
+    pub(crate) fn settable(text: &str) -> Option<Level> {
         [Level::Fatal, Level::Error, Level::Warn, Level::Info, Level::Debug, Level::Trace]
             .into_iter()
             .find(|level| level.name() == text)
@@ -188,7 +188,7 @@ impl Loggers {
 
     /// Whether [`REQUESTS`] logs at DEBUG.
     #[inline]
-    pub fn logs_requests(&self) -> bool {
+    pub(crate) fn logs_requests(&self) -> bool {
         self.logs_requests.load(Ordering::Relaxed)
     }
 

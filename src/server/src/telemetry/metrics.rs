@@ -139,14 +139,14 @@ impl Requests {
 
 /// The count of each error code in one response, which may contain thousands of codes.
 #[derive(Debug, Default)]
-pub struct ErrorCounts(SmallVec<[(i16, u64); 4]>);
+pub(crate) struct ErrorCounts(SmallVec<[(i16, u64); 4]>);
 
 impl ErrorCounts {
-    pub fn codes(&self) -> impl Iterator<Item = i16> {
+    pub(crate) fn codes(&self) -> impl Iterator<Item = i16> {
         self.0.iter().map(|(code, _)| *code)
     }
 
-    pub fn add(&mut self, code: i16) {
+    pub(crate) fn add(&mut self, code: i16) {
         match self.0.iter_mut().find(|(known, _)| *known == code) {
             Some((_, count)) => *count += 1,
             None => self.0.push((code, 1)),
@@ -211,7 +211,7 @@ impl Metrics {
         Metrics { is_shown, ..Metrics::default() }
     }
 
-    pub fn count_authentication(&self, listener: &Arc<str>, outcome: Authentication) {
+    pub(crate) fn count_authentication(&self, listener: &Arc<str>, outcome: Authentication) {
         if self.is_shown {
             *self.authentications.lock().entry((Arc::clone(listener), outcome)).or_default() += 1;
         }
@@ -236,7 +236,7 @@ impl Metrics {
     }
 
     /// Adds `count` to a topic's meter. If the topic is deleted or has no replica here, only the node's total grows.
-    pub fn mark_topic(&self, id: Uuid, meter: TopicMeter, count: usize) {
+    pub(crate) fn mark_topic(&self, id: Uuid, meter: TopicMeter, count: usize) {
         let mut topics = self.topics.lock();
         match topics.by_id.get(&id) {
             Some((_, meters)) => meters.mark(meter, count),
@@ -272,7 +272,7 @@ impl Metrics {
     }
 
     /// Counts the error codes of a response. `counts` is called only if the metrics are exposed.
-    pub fn count_errors(&self, request: &'static str, counts: impl FnOnce() -> ErrorCounts) {
+    pub(crate) fn count_errors(&self, request: &'static str, counts: impl FnOnce() -> ErrorCounts) {
         if !self.is_shown {
             return;
         }

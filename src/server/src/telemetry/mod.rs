@@ -6,7 +6,7 @@ pub mod failed_requests;
 pub mod lines;
 pub mod loggers;
 pub mod metrics;
-pub mod rejections;
+pub(crate) mod rejections;
 pub mod report;
 pub mod request_log;
 
@@ -33,6 +33,6 @@ impl Drain for ToTracing {
 }
 
 /// A logger for raft-rs.
-pub fn slog_logger() -> Logger {
+pub(crate) fn slog_logger() -> Logger {
     Logger::root(ToTracing, o!())
 }

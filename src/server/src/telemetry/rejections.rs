@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-pub const LOGGER: &str = "kafka.server.KafkaApis";
+pub(crate) const LOGGER: &str = "kafka.server.KafkaApis";
 const INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
@@ -49,7 +49,7 @@ impl RejectionLog {
     }
 
     /// Like `admit`, but for a line at WARN. `address` is `None` if it concerns no single client.
-    pub fn admit_warning(&self, address: Option<IpAddr>, kind: &str, what: &str) -> bool {
+    pub(crate) fn admit_warning(&self, address: Option<IpAddr>, kind: &str, what: &str) -> bool {
         self.warnings.admit(address.unwrap_or(Ipv4Addr::UNSPECIFIED.into()), kind, what)
     }
 

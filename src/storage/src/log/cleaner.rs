@@ -37,7 +37,7 @@ mod tests;
 mod transactions;
 
 pub use candidate::Candidate;
-pub use offset_map::{BYTES_PER_ENTRY, OffsetMap};
+pub(crate) use offset_map::{BYTES_PER_ENTRY, OffsetMap};
 
 use super::compaction_history::Source;
 use super::compaction_report::History;
@@ -125,7 +125,7 @@ pub(super) struct Compaction {
 }
 
 impl Compaction {
-    pub fn new() -> Compaction {
+    pub(super) fn new() -> Compaction {
         Compaction {
             running: Weak::new(),
             is_paused: false,
@@ -136,7 +136,7 @@ impl Compaction {
     }
 
     /// Whether a cleaning exists, even one that was aborted.
-    pub fn is_running(&self) -> bool {
+    pub(super) fn is_running(&self) -> bool {
         self.running.strong_count() > 0
     }
 }
@@ -281,7 +281,7 @@ impl Log {
     }
 
     /// Aborts a cleaning in progress. Segments that it had not swapped in are removed before this returns.
-    pub fn abort_cleaning(&mut self) {
+    pub(crate) fn abort_cleaning(&mut self) {
         self.integrity.set_replacing(None);
         let Some(guard) = self.compaction.running.upgrade() else { return };
         guard.aborted.store(true, Ordering::Release);

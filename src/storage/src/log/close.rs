@@ -8,7 +8,7 @@ use ottla_base::clock::Now;
 impl Log {
     /// Writes the files for a clean shutdown: complete indexes, and a producer snapshot at the log end offset. Syncs
     /// nothing; [`Self::close_clean`] does both.
-    pub fn seal(&mut self) -> Result<(), StorageError> {
+    pub(crate) fn seal(&mut self) -> Result<(), StorageError> {
         self.check_online()?;
         self.abort_cleaning();
         self.retry_manifest();

@@ -27,7 +27,7 @@ pub(super) struct Source {
 }
 
 impl Source {
-    pub fn unknown() -> Source {
+    pub(super) fn unknown() -> Source {
         Source { report: CompactionReport::unknown_below(i64::MAX, 0), high_watermark: 0, leader_epoch: 0 }
     }
 
@@ -55,7 +55,7 @@ pub(super) struct StoredHistory {
 }
 
 impl StoredHistory {
-    pub fn new(listing: &Listing, is_corrupt: bool) -> StoredHistory {
+    pub(super) fn new(listing: &Listing, is_corrupt: bool) -> StoredHistory {
         StoredHistory {
             history: listing.history,
             is_corrupt,

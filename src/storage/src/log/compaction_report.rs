@@ -56,7 +56,7 @@ pub(super) struct CaughtUp {
 
 impl History {
     /// Parses the numbers of a manifest line.
-    pub fn parse(numbers: &[i64]) -> Option<History> {
+    pub(super) fn parse(numbers: &[i64]) -> Option<History> {
         let (&[purged_end, unknown_end, cleaned_end, unclean_epoch, cleaned_epoch], rest) =
             numbers.split_first_chunk()?;
         Some(History {
@@ -76,7 +76,7 @@ impl History {
     }
 
     /// Formats the numbers of a manifest line.
-    pub fn encode(&self) -> String {
+    pub(super) fn encode(&self) -> String {
         let CompactionReport { purged_end, unknown_end, cleaned_end, unclean_epoch } = self.report;
         let caught_up =
             self.caught_up.map(|it| format!(" {} {} {}", it.end_offset, it.wall_ms, it.delete_retention_ms));

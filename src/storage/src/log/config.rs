@@ -86,7 +86,7 @@ impl Default for LogConfig {
 impl LogConfig {
     /// Returns the age at which a segment is rolled. For a compacted topic, `max.compaction.lag.ms` also limits it
     /// (`LogConfig.maxSegmentMs`).
-    pub fn max_segment_ms(&self) -> i64 {
+    pub(crate) fn max_segment_ms(&self) -> i64 {
         if self.compact && self.max_compaction_lag_ms > 0 {
             self.max_compaction_lag_ms.min(self.segment_ms)
         } else {
@@ -100,12 +100,12 @@ impl LogConfig {
     }
 
     /// Returns the number of entries that fit the offset index.
-    pub fn max_offset_index_entries(&self) -> u32 {
+    pub(crate) fn max_offset_index_entries(&self) -> u32 {
         self.segment_index_bytes / 8
     }
 
     /// Returns the number of entries that fit the time index.
-    pub fn max_time_index_entries(&self) -> u32 {
+    pub(crate) fn max_time_index_entries(&self) -> u32 {
         self.segment_index_bytes / 12
     }
 }

@@ -119,7 +119,7 @@ impl EpochCache {
 
     /// Returns the largest known epoch that is not above `epoch`, and where it ends. `None` when it cannot be
     /// determined (`LeaderEpochFileCache.endOffsetFor`).
-    pub fn end_offset_for(&self, epoch: i32, log_end_offset: i64) -> Option<OffsetAndEpoch> {
+    pub(crate) fn end_offset_for(&self, epoch: i32, log_end_offset: i64) -> Option<OffsetAndEpoch> {
         // This is Kafka's UNDEFINED_EPOCH. Any other negative value counts as lower than all epochs.
         if epoch == -1 {
             return None;
@@ -134,7 +134,7 @@ impl EpochCache {
     }
 
     /// Forgets epochs that start at or above `end_offset`. Returns whether the cache has changed.
-    pub fn truncate_from_end(&mut self, end_offset: i64) -> bool {
+    pub(crate) fn truncate_from_end(&mut self, end_offset: i64) -> bool {
         let before = self.entries.len();
         if end_offset >= 0 {
             self.entries.truncate(self.entries.partition_point(|e| e.start_offset < end_offset));
@@ -144,7 +144,7 @@ impl EpochCache {
 
     /// Removes the epochs that end at or below `start_offset`, and makes the epoch that contains it start there.
     /// Returns whether the cache has changed.
-    pub fn truncate_from_start(&mut self, start_offset: i64) -> bool {
+    pub(crate) fn truncate_from_start(&mut self, start_offset: i64) -> bool {
         let covered = self.entries.partition_point(|e| e.start_offset <= start_offset);
         let Some(last) = covered.checked_sub(1).and_then(|i| self.entries.get_mut(i)) else { return false };
         let changed = covered > 1 || last.start_offset != start_offset;

@@ -60,7 +60,7 @@ pub(crate) struct LogFiles {
 }
 
 impl LogFiles {
-    pub fn new(storage: Arc<dyn Storage>, dir: PathBuf, cache: Arc<FileCache>) -> LogFiles {
+    pub(crate) fn new(storage: Arc<dyn Storage>, dir: PathBuf, cache: Arc<FileCache>) -> LogFiles {
         LogFiles {
             storage,
             dir: RwLock::new(dir),
@@ -72,12 +72,12 @@ impl LogFiles {
         }
     }
 
-    pub fn dir(&self) -> PathBuf {
+    pub(crate) fn dir(&self) -> PathBuf {
         self.dir.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Renames the directory within its parent, without a sync.
-    pub fn rename_dir(&self, name: &str) -> Result<(), StorageError> {
+    pub(crate) fn rename_dir(&self, name: &str) -> Result<(), StorageError> {
         let mut dir = self.dir.write().unwrap_or_else(PoisonError::into_inner);
         let to = dir.with_file_name(name);
         self.storage.rename(&dir, &to).map_err(|e| StorageError::new(&*dir, e))?;
@@ -85,39 +85,39 @@ impl LogFiles {
         Ok(())
     }
 
-    pub fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.dir.read().unwrap_or_else(PoisonError::into_inner).join(name)
     }
 
-    pub fn open(&self, name: &str, mode: OpenMode) -> io::Result<Arc<dyn File>> {
+    pub(crate) fn open(&self, name: &str, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         // The lock is held during the call, because another log may take the directory's old name after a rename.
         let dir = self.dir.read().unwrap_or_else(PoisonError::into_inner);
         self.storage.open(&dir.join(name), mode)
     }
 
     /// Syncs a file that belongs to the log. A failure is final.
-    pub fn sync(&self, file: &dyn File) -> io::Result<()> {
+    pub(crate) fn sync(&self, file: &dyn File) -> io::Result<()> {
         self.sync_failure.run(|| file.sync())
     }
 
     /// Syncs the partition's directory. A failure is final, unless the directory could not be opened.
-    pub fn sync_dir(&self) -> io::Result<()> {
+    pub(crate) fn sync_dir(&self) -> io::Result<()> {
         self.sync_failure.run(|| self.storage.sync_dir(&self.dir()))
     }
 
     /// Returns the directory's name, for use in messages.
-    pub fn label(&self) -> String {
+    pub(crate) fn label(&self) -> String {
         let dir = self.dir();
         dir.file_name().map_or_else(|| dir.display().to_string(), |n| n.to_string_lossy().into_owned())
     }
 
-    pub fn error(&self, name: &str, source: io::Error) -> StorageError {
+    pub(crate) fn error(&self, name: &str, source: io::Error) -> StorageError {
         StorageError::new(self.path(name), source)
     }
 
     /// Removes all files of a segment that has not replaced others yet. A failed rename leaves a mix of both suffixes.
     /// The `.cleaned` files are removed last, because startup drops `.swap` files only while one exists.
-    pub fn remove_temporary(&self, base_offset: i64) -> Result<(), StorageError> {
+    pub(crate) fn remove_temporary(&self, base_offset: i64) -> Result<(), StorageError> {
         for suffix in [SWAP_SUFFIX, CLEANED_SUFFIX] {
             for kind in [LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX] {
                 let path = self.path(&format!("{}{suffix}", file_name(base_offset, kind)));
@@ -132,20 +132,20 @@ impl LogFiles {
 
     /// Retries a failed [`Self::remove_temporary`]. Call it before any swap: a leftover `.cleaned` file makes startup
     /// drop the `.swap` files above it, even if their old segments are already deleted.
-    pub fn remove_abandoned(&self) -> Result<(), StorageError> {
+    pub(crate) fn remove_abandoned(&self) -> Result<(), StorageError> {
         let abandoned = lock(&self.abandoned).take();
         abandoned.map_or(Ok(()), |base_offset| self.remove_temporary(base_offset))
     }
 
     /// Replaces a small file without a sync; a later flush makes it durable. A crash of the machine may leave an empty
     /// or partial file, which every reader of such files must survive.
-    pub fn replace(&self, name: &str, content: &[u8]) -> Result<(), StorageError> {
+    pub(crate) fn replace(&self, name: &str, content: &[u8]) -> Result<(), StorageError> {
         self.replace_with(name, content, |_| Ok(())).map_err(|e| self.error(name, e))
     }
 
     /// Replaces a small file so that a power cut leaves the old or the new content. A failed sync of the temporary file
     /// is not final, because a retry writes that file again.
-    pub fn replace_synced(&self, name: &str, content: &[u8]) -> io::Result<()> {
+    pub(crate) fn replace_synced(&self, name: &str, content: &[u8]) -> io::Result<()> {
         self.replace_with(name, content, |file| file.sync())?;
         self.sync_dir()
     }

@@ -36,7 +36,7 @@ pub(super) struct Durability {
 }
 
 impl Durability {
-    pub fn new(recovery_point: i64, first_generation: u64, now: Now) -> Durability {
+    pub(super) fn new(recovery_point: i64, first_generation: u64, now: Now) -> Durability {
         Durability {
             flushed_end_offset: recovery_point,
             recovery_point,
@@ -50,7 +50,7 @@ impl Durability {
     }
 
     /// Lowers the recovery point for a truncation to `offset`.
-    pub fn on_truncated(&mut self, offset: i64) {
+    pub(crate) fn on_truncated(&mut self, offset: i64) {
         self.recovery_point = self.recovery_point.min(offset);
         self.flushed_end_offset = self.flushed_end_offset.min(offset);
         self.unsynced.on_truncated();

@@ -32,7 +32,7 @@ pub(crate) struct IndexFile<const N: usize> {
 
 impl<const N: usize> IndexFile<N> {
     /// Creates the state for an index file of `len` bytes. `None` means that the file does not exist yet.
-    pub fn new(name: String, len: Option<u64>) -> IndexFile<N> {
+    pub(crate) fn new(name: String, len: Option<u64>) -> IndexFile<N> {
         let on_disk = u32::try_from(len.unwrap_or(0) / N as u64).unwrap_or(u32::MAX);
         IndexFile {
             name,
@@ -44,7 +44,7 @@ impl<const N: usize> IndexFile<N> {
         }
     }
 
-    pub fn entries(&self) -> u32 {
+    pub(crate) fn entries(&self) -> u32 {
         self.on_disk + self.pending_entries()
     }
 
@@ -52,12 +52,12 @@ impl<const N: usize> IndexFile<N> {
         (self.pending.len() / N) as u32
     }
 
-    pub fn exists(&self) -> bool {
+    pub(crate) fn exists(&self) -> bool {
         self.exists
     }
 
     /// Whether there are bytes that are not an entry.
-    pub fn has_partial_entry(&self) -> bool {
+    pub(crate) fn has_partial_entry(&self) -> bool {
         self.has_partial_entry
     }
 
@@ -73,28 +73,28 @@ impl<const N: usize> IndexFile<N> {
         Ok(file)
     }
 
-    pub fn set_name(&mut self, name: String) {
+    pub(crate) fn set_name(&mut self, name: String) {
         self.name = name;
     }
 
     /// Returns the handle for a sync, if there is anything to sync.
-    pub fn file_to_sync(&mut self, files: &LogFiles) -> io::Result<Option<Arc<dyn File>>> {
+    pub(crate) fn file_to_sync(&mut self, files: &LogFiles) -> io::Result<Option<Arc<dyn File>>> {
         if self.exists { self.open(files).map(Some) } else { Ok(None) }
     }
 
-    pub fn close(&mut self) {
+    pub(crate) fn close(&mut self) {
         self.file.close();
         self.pending.shrink_to_fit();
     }
 
     /// Adds an entry in memory. Returns whether enough entries are pending to write them.
-    pub fn push(&mut self, entry: [u8; N]) -> bool {
+    pub(crate) fn push(&mut self, entry: [u8; N]) -> bool {
         self.pending.extend_from_slice(&entry);
         self.pending.len() >= WRITE_BEHIND_BYTES
     }
 
     /// Writes what is pending. The file exists afterwards, even when it is empty.
-    pub fn write_out(&mut self, files: &LogFiles) -> io::Result<()> {
+    pub(crate) fn write_out(&mut self, files: &LogFiles) -> io::Result<()> {
         if self.pending.is_empty() && self.exists {
             return Ok(());
         }
@@ -111,7 +111,7 @@ impl<const N: usize> IndexFile<N> {
     }
 
     /// Truncates the file to complete entries, so that leftovers of an earlier process are not read as entries.
-    pub fn trim(&mut self, files: &LogFiles) -> io::Result<()> {
+    pub(crate) fn trim(&mut self, files: &LogFiles) -> io::Result<()> {
         self.write_out(files)?;
         // The segment is complete. After a rebuild, the buffer is as large as the entire index.
         self.pending = Vec::new();
@@ -123,7 +123,7 @@ impl<const N: usize> IndexFile<N> {
     }
 
     /// Removes the file, and keeps `entries` in memory only.
-    pub fn withdraw(&mut self, files: &LogFiles, entries: &[[u8; N]]) -> io::Result<()> {
+    pub(crate) fn withdraw(&mut self, files: &LogFiles, entries: &[[u8; N]]) -> io::Result<()> {
         if self.exists {
             remove_if_exists(files.storage.as_ref(), &files.path(&self.name))?;
         }
@@ -135,7 +135,7 @@ impl<const N: usize> IndexFile<N> {
     }
 
     /// Keeps the first `entries`.
-    pub fn truncate(&mut self, files: &LogFiles, entries: u32) -> io::Result<()> {
+    pub(crate) fn truncate(&mut self, files: &LogFiles, entries: u32) -> io::Result<()> {
         if entries >= self.on_disk {
             self.pending.truncate((entries - self.on_disk) as usize * N);
             return Ok(());
@@ -150,7 +150,7 @@ impl<const N: usize> IndexFile<N> {
 
     /// Returns the `n`th entry; precondition `n < entries()`. Leaves no file open, because there may be many closed
     /// segments.
-    pub fn entry(&mut self, files: &LogFiles, n: u32) -> io::Result<[u8; N]> {
+    pub(crate) fn entry(&mut self, files: &LogFiles, n: u32) -> io::Result<[u8; N]> {
         let mut out = [0; N];
         if n >= self.on_disk {
             let at = (n - self.on_disk) as usize * N;
@@ -167,7 +167,7 @@ impl<const N: usize> IndexFile<N> {
     }
 
     /// Returns all entries, with a single read of the file.
-    pub fn all(&mut self, files: &LogFiles) -> io::Result<Vec<[u8; N]>> {
+    pub(crate) fn all(&mut self, files: &LogFiles) -> io::Result<Vec<[u8; N]>> {
         let mut bytes = vec![0; self.on_disk as usize * N];
         if self.on_disk > 0 {
             self.open(files)?.read_exact_at(&mut bytes, 0)?;
@@ -177,7 +177,7 @@ impl<const N: usize> IndexFile<N> {
     }
 
     /// Returns the number of entries for which `before` holds. These must precede all other entries.
-    pub fn partition_point(&mut self, files: &LogFiles, mut before: impl FnMut(&[u8; N]) -> bool) -> io::Result<u32> {
+    pub(crate) fn partition_point(&mut self, files: &LogFiles, mut before: impl FnMut(&[u8; N]) -> bool) -> io::Result<u32> {
         if self.on_disk > 0 {
             self.open(files)?;
         }
@@ -196,7 +196,7 @@ impl<const N: usize> IndexFile<N> {
 
     /// Prepares a search that runs without the lock. Returns the largest pending entry for which `before` holds, or
     /// else the file and its number of entries.
-    pub fn search(&mut self, files: &LogFiles, mut before: impl FnMut(&[u8; N]) -> bool) -> io::Result<Search<N>> {
+    pub(crate) fn search(&mut self, files: &LogFiles, mut before: impl FnMut(&[u8; N]) -> bool) -> io::Result<Search<N>> {
         let (pending, _) = self.pending.as_chunks::<N>();
         let count = pending.partition_point(|entry| before(entry));
         if let Some(entry) = count.checked_sub(1).and_then(|i| pending.get(i)) {
@@ -223,7 +223,7 @@ pub(crate) enum Search<const N: usize> {
 
 impl<const N: usize> Search<N> {
     /// Returns the largest entry for which `before` holds.
-    pub fn finish(self, mut before: impl FnMut(&[u8; N]) -> bool) -> io::Result<Option<[u8; N]>> {
+    pub(crate) fn finish(self, mut before: impl FnMut(&[u8; N]) -> bool) -> io::Result<Option<[u8; N]>> {
         let (file, entries) = match self {
             Search::Found(entry) => return Ok(Some(entry)),
             Search::Nothing => return Ok(None),
@@ -259,14 +259,14 @@ pub(crate) struct OffsetEntry {
 }
 
 impl OffsetEntry {
-    pub fn encode(self) -> [u8; 8] {
+    pub(crate) fn encode(self) -> [u8; 8] {
         let mut out = [0; 8];
         out[..4].copy_from_slice(&self.relative_offset.to_be_bytes());
         out[4..].copy_from_slice(&self.position.to_be_bytes());
         out
     }
 
-    pub fn decode(bytes: &[u8; 8]) -> OffsetEntry {
+    pub(crate) fn decode(bytes: &[u8; 8]) -> OffsetEntry {
         let [a, b, c, d, e, f, g, h] = *bytes;
         OffsetEntry { relative_offset: i32::from_be_bytes([a, b, c, d]), position: i32::from_be_bytes([e, f, g, h]) }
     }
@@ -280,14 +280,14 @@ pub(crate) struct TimeEntry {
 }
 
 impl TimeEntry {
-    pub fn encode(self) -> [u8; 12] {
+    pub(crate) fn encode(self) -> [u8; 12] {
         let mut out = [0; 12];
         out[..8].copy_from_slice(&self.timestamp.to_be_bytes());
         out[8..].copy_from_slice(&self.relative_offset.to_be_bytes());
         out
     }
 
-    pub fn decode(bytes: &[u8; 12]) -> TimeEntry {
+    pub(crate) fn decode(bytes: &[u8; 12]) -> TimeEntry {
         let (mut timestamp, mut relative) = ([0; 8], [0; 4]);
         timestamp.copy_from_slice(&bytes[..8]);
         relative.copy_from_slice(&bytes[8..]);

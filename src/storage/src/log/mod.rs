@@ -36,7 +36,7 @@ mod compaction_report;
 pub mod config;
 mod deleted_prefix;
 mod deletion;
-pub mod epochs;
+pub(crate) mod epochs;
 pub mod error;
 pub(crate) mod files;
 mod flush;

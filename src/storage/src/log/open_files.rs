@@ -98,7 +98,7 @@ impl Default for FileSlot {
 }
 
 impl FileSlot {
-    pub fn get(&self) -> Option<Arc<dyn File>> {
+    pub(crate) fn get(&self) -> Option<Arc<dyn File>> {
         match self {
             FileSlot::Pinned(file) => file.clone(),
             FileSlot::Cached(entry) => lock(entry.as_ref()?).clone(),
@@ -106,7 +106,7 @@ impl FileSlot {
         }
     }
 
-    pub fn set(&mut self, opened: Arc<dyn File>, cache: &FileCache) {
+    pub(crate) fn set(&mut self, opened: Arc<dyn File>, cache: &FileCache) {
         match self {
             FileSlot::Pinned(file) => *file = Some(opened),
             FileSlot::Cached(entry) => *entry = Some(cache.admit(opened)),
@@ -114,7 +114,7 @@ impl FileSlot {
         }
     }
 
-    pub fn close(&mut self) {
+    pub(crate) fn close(&mut self) {
         match self {
             FileSlot::Pinned(file) => *file = None,
             FileSlot::Cached(entry) => *entry = None,
@@ -122,25 +122,25 @@ impl FileSlot {
         }
     }
 
-    pub fn close_unless_pinned(&mut self) {
+    pub(crate) fn close_unless_pinned(&mut self) {
         if let FileSlot::Cached(entry) = self {
             *entry = None;
         }
     }
 
-    pub fn pin(&mut self) {
+    pub(crate) fn pin(&mut self) {
         if !self.is_retired() {
             *self = FileSlot::Pinned(self.get());
         }
     }
 
-    pub fn unpin(&mut self, cache: &FileCache) {
+    pub(crate) fn unpin(&mut self, cache: &FileCache) {
         if !self.is_retired() {
             *self = FileSlot::Cached(self.get().map(|file| cache.admit(file)));
         }
     }
 
-    pub fn is_retired(&self) -> bool {
+    pub(crate) fn is_retired(&self) -> bool {
         matches!(self, FileSlot::Retired)
     }
 }

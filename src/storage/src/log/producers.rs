@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 /// The number of recent batches per producer that are kept to detect duplicates.
-pub const NUM_BATCHES_TO_RETAIN: usize = 5;
+pub(crate) const NUM_BATCHES_TO_RETAIN: usize = 5;
 
 /// How long a producer is kept after its last write, however old its timestamps are. This is longer than clients retry
 /// by default, and short enough that a restarted broker, or a replica that copies a week's records, does not keep all
@@ -146,7 +146,7 @@ impl ProducerStateEntry {
 
 /// The marker that ends a transaction, read from a control batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct EndTxnMarker {
+pub(crate) struct EndTxnMarker {
     pub abort: bool,
     pub coordinator_epoch: i32,
     pub timestamp: i64,
@@ -155,7 +155,7 @@ pub struct EndTxnMarker {
 impl EndTxnMarker {
     /// Reads the first record of a control batch. `Ok(None)` for an empty batch (all of the transaction was compacted
     /// away) and for control records of other kinds.
-    pub fn read(header: &BatchHeader, records: &[u8]) -> Result<Option<EndTxnMarker>, AppendError> {
+    pub(crate) fn read(header: &BatchHeader, records: &[u8]) -> Result<Option<EndTxnMarker>, AppendError> {
         if header.record_count == 0 {
             return Ok(None);
         }
@@ -235,40 +235,40 @@ pub(crate) struct ProducerStateManager {
 
 impl ProducerStateManager {
     /// Starts without producers. `snapshots` are the offsets of the snapshot files in the directory.
-    pub fn new(snapshots: BTreeSet<i64>, expiration_ms: i64) -> ProducerStateManager {
+    pub(crate) fn new(snapshots: BTreeSet<i64>, expiration_ms: i64) -> ProducerStateManager {
         ProducerStateManager { snapshots, expiration_ms, ..ProducerStateManager::default() }
     }
 
-    pub fn expiration_ms(&self) -> i64 {
+    pub(crate) fn expiration_ms(&self) -> i64 {
         self.expiration_ms
     }
 
-    pub fn set_expiration_ms(&mut self, expiration_ms: i64) {
+    pub(crate) fn set_expiration_ms(&mut self, expiration_ms: i64) {
         self.expiration_ms = expiration_ms;
     }
 
-    pub fn producers(&self) -> impl ExactSizeIterator<Item = &ProducerStateEntry> {
+    pub(crate) fn producers(&self) -> impl ExactSizeIterator<Item = &ProducerStateEntry> {
         self.producers.values().map(Box::as_ref)
     }
 
-    pub fn get(&self, producer_id: i64) -> Option<&ProducerStateEntry> {
+    pub(crate) fn get(&self, producer_id: i64) -> Option<&ProducerStateEntry> {
         self.producers.get(&producer_id).map(Box::as_ref)
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.producers.is_empty() && self.unreplicated.is_empty()
     }
 
-    pub fn map_end_offset(&self) -> i64 {
+    pub(crate) fn map_end_offset(&self) -> i64 {
         self.last_map_offset
     }
 
-    pub fn set_map_end_offset(&mut self, offset: i64) {
+    pub(crate) fn set_map_end_offset(&mut self, offset: i64) {
         self.last_map_offset = offset;
     }
 
     /// Returns the first offset that a read_committed reader must not pass.
-    pub fn first_unstable_offset(&self) -> Option<i64> {
+    pub(crate) fn first_unstable_offset(&self) -> Option<i64> {
         let ongoing = self.ongoing.first_key_value().map(|(offset, _)| *offset);
         let unreplicated = self.unreplicated.first_key_value().map(|(offset, _)| *offset);
         match (ongoing, unreplicated) {
@@ -278,17 +278,17 @@ impl ProducerStateManager {
     }
 
     /// Returns the first offset and the producer of each open transaction, by offset.
-    pub fn ongoing(&self) -> impl DoubleEndedIterator<Item = (i64, i64)> {
+    pub(crate) fn ongoing(&self) -> impl DoubleEndedIterator<Item = (i64, i64)> {
         self.ongoing.iter().map(|(first, id)| (*first, *id))
     }
 
-    pub fn on_high_watermark(&mut self, high_watermark: i64) {
+    pub(crate) fn on_high_watermark(&mut self, high_watermark: i64) {
         if !self.unreplicated.is_empty() {
             self.unreplicated.retain(|_, last| *last >= high_watermark);
         }
     }
 
-    pub fn on_log_start_incremented(&mut self, log_start_offset: i64) {
+    pub(crate) fn on_log_start_incremented(&mut self, log_start_offset: i64) {
         self.unreplicated.retain(|_, last| *last >= log_start_offset);
         self.last_map_offset = self.last_map_offset.max(log_start_offset);
         self.start_offset = log_start_offset;
@@ -301,7 +301,7 @@ impl ProducerStateManager {
     }
 
     /// Forgets producers that have been inactive for `producer.id.expiration.ms`, never one with an open transaction.
-    pub fn remove_expired(&mut self, now_ms: i64) {
+    pub(crate) fn remove_expired(&mut self, now_ms: i64) {
         let expired: Vec<i64> =
             self.producers.values().filter(|e| self.is_expired(e, now_ms)).map(|e| e.producer_id).collect();
         for id in expired {
@@ -311,7 +311,7 @@ impl ProducerStateManager {
     }
 
     /// See [`super::Log::forget_producers_beyond`].
-    pub fn forget_beyond(&mut self, kept: usize) {
+    pub(crate) fn forget_beyond(&mut self, kept: usize) {
         let idle = self.producers().filter(|e| e.current_txn_first_offset.is_none());
         let mut idle: Vec<_> = idle.map(|e| (e.written_ms, e.last_data_offset(), e.producer_id)).collect();
         idle.sort_unstable();
@@ -321,7 +321,7 @@ impl ProducerStateManager {
     }
 
     /// See [`super::Log::start_verification`].
-    pub fn start_verification(
+    pub(crate) fn start_verification(
         &mut self,
         producer: Producer,
         sequence: i32,
@@ -337,7 +337,7 @@ impl ProducerStateManager {
     /// Validates a batch of the current append, and writes its producer's new state to `work`. After an error, `work` must
     /// be rolled back or dropped. Precondition: the batch has a producer id. `records` is its payload, needed for control
     /// batches only.
-    pub fn analyze(
+    pub(crate) fn analyze(
         &self,
         work: &mut Pending,
         header: &BatchHeader,
@@ -402,7 +402,7 @@ impl ProducerStateManager {
 
     /// Applies the pending changes after their batches have been written. Returns the completed transactions, each with
     /// the resulting last stable offset. The caller indexes the aborted ones.
-    pub fn commit(&mut self, pending: &Pending, end_offset: i64, wall_ms: i64) -> SmallVec<[(CompletedTxn, i64); 1]> {
+    pub(crate) fn commit(&mut self, pending: &Pending, end_offset: i64, wall_ms: i64) -> SmallVec<[(CompletedTxn, i64); 1]> {
         for entry in &pending.producers {
             let entry = ProducerStateEntry { written_ms: wall_ms, ..*entry };
             match self.producers.get_mut(&entry.producer_id) {
@@ -426,7 +426,7 @@ impl ProducerStateManager {
     }
 
     /// Replays one batch of the log without validation. Precondition: it has a producer id.
-    pub fn replay(
+    pub(crate) fn replay(
         &mut self,
         header: &BatchHeader,
         records: &[u8],
@@ -450,7 +450,7 @@ impl ProducerStateManager {
     }
 
     /// Drops all producers and snapshots; the log restarts at `offset`.
-    pub fn truncate_fully_and_start_at(&mut self, files: &LogFiles, offset: i64) -> io::Result<()> {
+    pub(crate) fn truncate_fully_and_start_at(&mut self, files: &LogFiles, offset: i64) -> io::Result<()> {
         self.clear();
         self.remove_snapshots(files, ..)?;
         self.start_offset = 0;

@@ -17,12 +17,12 @@ pub(crate) struct BatchPosition {
 }
 
 impl BatchPosition {
-    pub fn is_large(&self) -> bool {
+    pub(crate) fn is_large(&self) -> bool {
         self.header.size_in_bytes() > SMALL_BYTES_MAX
     }
 
     /// Checks the CRC of the batch in `file`.
-    pub fn verify(&self, file: &dyn File) -> io::Result<Result<(), BatchError>> {
+    pub(crate) fn verify(&self, file: &dyn File) -> io::Result<Result<(), BatchError>> {
         self.read_pieces(file, |_| Ok(()), |error| error)
     }
 
@@ -46,7 +46,7 @@ impl BatchPosition {
     }
 
     /// Reads the batch into reserved memory, and checks its CRC. This may wait for memory.
-    pub fn load(&self, file: &dyn File) -> io::Result<Result<LoadedBatch, BatchError>> {
+    pub(crate) fn load(&self, file: &dyn File) -> io::Result<Result<LoadedBatch, BatchError>> {
         if self.is_large()
             && let Err(error) = self.verify(file)?
         {

@@ -78,7 +78,7 @@ pub(crate) struct SegmentFiles {
 }
 
 impl Segment {
-    pub fn new(files: Arc<LogFiles>, base_offset: i64, found: SegmentFiles) -> Segment {
+    pub(crate) fn new(files: Arc<LogFiles>, base_offset: i64, found: SegmentFiles) -> Segment {
         Segment {
             base_offset,
             files,
@@ -94,7 +94,7 @@ impl Segment {
     }
 
     /// Creates the log file of a new segment. Its indexes are created when they are first written.
-    pub fn create(files: Arc<LogFiles>, base_offset: i64, modified_ms: i64) -> Result<Segment, StorageError> {
+    pub(crate) fn create(files: Arc<LogFiles>, base_offset: i64, modified_ms: i64) -> Result<Segment, StorageError> {
         let segment = Segment::new(files, base_offset, SegmentFiles { modified_ms, ..SegmentFiles::default() });
         let name = segment.log_name();
         let file = segment.files.open(&name, OpenMode::Create).map_err(|e| segment.files.error(&name, e))?;
@@ -104,7 +104,7 @@ impl Segment {
     }
 
     /// Creates a `.cleaned` segment that will replace others. Leftovers of an earlier attempt are removed.
-    pub fn create_cleaned(files: Arc<LogFiles>, base_offset: i64) -> Result<Segment, StorageError> {
+    pub(crate) fn create_cleaned(files: Arc<LogFiles>, base_offset: i64) -> Result<Segment, StorageError> {
         for suffix in [LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX, TXN_INDEX_SUFFIX] {
             let path = files.path(&format!("{}{CLEANED_SUFFIX}", file_name(base_offset, suffix)));
             remove_if_exists(files.storage.as_ref(), &path).map_err(|e| StorageError::new(&path, e))?;
@@ -118,7 +118,7 @@ impl Segment {
         Ok(segment)
     }
 
-    pub fn log_name(&self) -> String {
+    pub(crate) fn log_name(&self) -> String {
         self.name(LOG_SUFFIX)
     }
 
@@ -127,7 +127,7 @@ impl Segment {
         format!("{}{suffix}", file_name(self.base_offset, kind))
     }
 
-    pub fn suffix(&self) -> &'static str {
+    pub(crate) fn suffix(&self) -> &'static str {
         lock(&self.log).suffix
     }
 
@@ -142,7 +142,7 @@ impl Segment {
 
     /// Renames all files of the segment so that they end with `suffix`, and returns their new paths. Readers that open
     /// them later find them.
-    pub fn rename_files(self: &Arc<Self>, suffix: &'static str) -> Result<Vec<PathBuf>, StorageError> {
+    pub(crate) fn rename_files(self: &Arc<Self>, suffix: &'static str) -> Result<Vec<PathBuf>, StorageError> {
         let mut is_retry = false;
         if suffix == DELETED_SUFFIX {
             self.retire();
@@ -176,7 +176,7 @@ impl Segment {
 
     /// Syncs the log file, which no later flush covers, and renames it to `aside-*`. It can still be read until the
     /// segment is deleted. The caller syncs the directory.
-    pub fn move_aside(&self) -> Result<(), StorageError> {
+    pub(crate) fn move_aside(&self) -> Result<(), StorageError> {
         let file = self.log_file().map_err(|e| self.error(e))?;
         self.sync_file(&*file).map_err(|e| self.error(e))?;
         let mut log = lock(&self.log);
@@ -185,34 +185,34 @@ impl Segment {
     }
 
     /// Removes all files of a segment that has not replaced others yet.
-    pub fn remove_files(&self) -> Result<(), StorageError> {
+    pub(crate) fn remove_files(&self) -> Result<(), StorageError> {
         self.files.remove_temporary(self.base_offset)
     }
 
-    pub fn size(&self) -> u64 {
+    pub(crate) fn size(&self) -> u64 {
         self.size.load(Ordering::Acquire)
     }
 
-    pub fn set_size(&self, size: u64) {
+    pub(crate) fn set_size(&self, size: u64) {
         self.size.store(size, Ordering::Release);
     }
 
-    pub fn set_written(&self, now: Now) {
+    pub(crate) fn set_written(&self, now: Now) {
         self.modified_ms.store(now.wall_ms, Ordering::Relaxed);
         self.ahead_ms.store(now.ahead_ms, Ordering::Relaxed);
     }
 
     /// Returns the wall-clock time last given to [`Segment::set_written`].
-    pub fn written(&self) -> Now {
+    pub(crate) fn written(&self) -> Now {
         Now { mono_ms: 0, wall_ms: self.modified_ms(), ahead_ms: self.ahead_ms.load(Ordering::Relaxed) }
     }
 
-    pub fn modified_ms(&self) -> i64 {
+    pub(crate) fn modified_ms(&self) -> i64 {
         self.modified_ms.load(Ordering::Relaxed)
     }
 
     /// Returns the log file, and opens it if necessary.
-    pub fn log_file(&self) -> io::Result<Arc<dyn File>> {
+    pub(crate) fn log_file(&self) -> io::Result<Arc<dyn File>> {
         let mut slot = lock(&self.log);
         if let Some(file) = slot.open.get() {
             return Ok(file);
@@ -229,15 +229,15 @@ impl Segment {
         lock(&self.checked)
     }
 
-    pub fn error(&self, source: io::Error) -> StorageError {
+    pub(crate) fn error(&self, source: io::Error) -> StorageError {
         self.files.error(&self.log_name(), source)
     }
 
-    pub fn corrupt(&self, position: u64, reason: String) -> ReadError {
+    pub(crate) fn corrupt(&self, position: u64, reason: String) -> ReadError {
         ReadError::Corrupt { path: self.files.path(&self.log_name()), position, reason }
     }
 
-    pub fn with_indexes<T>(
+    pub(crate) fn with_indexes<T>(
         &self,
         change: impl FnOnce(&mut Indexes, &LogFiles) -> io::Result<T>,
     ) -> Result<T, StorageError> {
@@ -250,7 +250,7 @@ impl Segment {
     }
 
     /// Whether `offset` can be expressed relative to this segment.
-    pub fn can_hold(&self, offset: i64) -> bool {
+    pub(crate) fn can_hold(&self, offset: i64) -> bool {
         self.relative(offset).is_some()
     }
 
@@ -264,7 +264,7 @@ impl Segment {
 
     /// Returns the offset of the first index entry at or after `position`: an upper bound for the offsets before it.
     /// `None` when the index ends earlier, or the entry is corrupt.
-    pub fn offset_at_or_after(&self, position: u64) -> io::Result<Option<i64>> {
+    pub(crate) fn offset_at_or_after(&self, position: u64) -> io::Result<Option<i64>> {
         let entry = {
             let index = &mut lock(&self.indexes).offset;
             let before = |e: &[u8; 8]| u64::try_from(OffsetEntry::decode(e).position).is_ok_and(|p| p < position);
@@ -278,7 +278,7 @@ impl Segment {
     }
 
     /// Returns the position of the nearest indexed batch at or before `position`, or 0.
-    pub fn batch_start_before(&self, position: u64) -> Result<u64, StorageError> {
+    pub(crate) fn batch_start_before(&self, position: u64) -> Result<u64, StorageError> {
         if position == 0 {
             return Ok(0);
         }
@@ -292,7 +292,7 @@ impl Segment {
 
     /// Returns the start of a batch shortly before the last one in the first `size` bytes, or 0. It searches the index
     /// only if those are not all bytes, so startup reads no more of a longer segment.
-    pub fn tail_start(&self, size: u64) -> Result<u64, StorageError> {
+    pub(crate) fn tail_start(&self, size: u64) -> Result<u64, StorageError> {
         if size < self.size() {
             return self.batch_start_before(self.batch_start_before(size.saturating_sub(1))?.saturating_sub(1));
         }
@@ -314,7 +314,7 @@ impl Segment {
 
     /// Finds the first batch that ends at or after `offset`, within the first `limit` bytes. Corruption is an error
     /// only if `offset` may lie in it.
-    pub fn locate(&self, offset: i64, limit: u64) -> Result<Option<BatchPosition>, ReadError> {
+    pub(crate) fn locate(&self, offset: i64, limit: u64) -> Result<Option<BatchPosition>, ReadError> {
         // An unreadable or wrong index costs a scan, but does not fail the read.
         let indexed = self.index_entry(offset).ok().flatten().and_then(|entry| u64::try_from(entry.position).ok());
         let start = indexed.filter(|position| *position < limit).unwrap_or(0);
@@ -352,7 +352,7 @@ impl Segment {
     }
 
     /// As [`Self::locate`], checking every batch's CRC.
-    pub fn locate_by_batches(
+    pub(crate) fn locate_by_batches(
         &self,
         offset: i64,
         (start, limit): (u64, u64),
@@ -407,12 +407,12 @@ impl Segment {
     }
 
     /// Returns the offset after the last batch, found from the last index entry on.
-    pub fn read_next_offset(&self) -> Result<i64, ReadError> {
+    pub(crate) fn read_next_offset(&self) -> Result<i64, ReadError> {
         self.read_end().map(|end| end.next_offset)
     }
 
     /// Returns where the batches end, found from the last index entry on.
-    pub fn read_end(&self) -> Result<SegmentEnd, ReadError> {
+    pub(crate) fn read_end(&self) -> Result<SegmentEnd, ReadError> {
         let size = self.size();
         let entry = self.with_indexes(|ix, files| match ix.offset.entries() {
             0 => Ok(None),
@@ -454,13 +454,13 @@ impl Segment {
     }
 
     /// Whether the CRC of a batch is right.
-    pub fn is_intact(&self, batch: &BatchPosition) -> Result<bool, ReadError> {
+    pub(crate) fn is_intact(&self, batch: &BatchPosition) -> Result<bool, ReadError> {
         Ok(self.log_file().and_then(|file| batch.verify(&*file)).map_err(|e| self.error(e))?.is_ok())
     }
 
     /// Whether the length of a batch can be trusted to size a buffer, in a segment of `size` bytes. The CRC of a large
     /// batch is computed only if the next offset does not follow it.
-    pub fn has_credible_length(&self, batch: &BatchPosition, size: u64) -> Result<bool, ReadError> {
+    pub(crate) fn has_credible_length(&self, batch: &BatchPosition, size: u64) -> Result<bool, ReadError> {
         let end = batch.position + batch.header.size_in_bytes() as u64;
         if !batch.is_large() || end == size {
             return Ok(true);
@@ -471,7 +471,7 @@ impl Segment {
     }
 
     /// Returns where the first batch that reaches `offset` starts, or the corrupt range in which it may lie.
-    pub fn position_of(&self, offset: i64, limit: u64) -> Result<Option<u64>, ReadError> {
+    pub(crate) fn position_of(&self, offset: i64, limit: u64) -> Result<Option<u64>, ReadError> {
         match self.locate(offset, limit) {
             Ok(found) => Ok(found.map(|batch| batch.position)),
             Err(ReadError::Corrupt { position, .. }) => Ok(Some(position)),
@@ -480,7 +480,7 @@ impl Segment {
     }
 
     /// Returns the offset after the last batch that starts below `position`.
-    pub fn end_before(&self, position: u64) -> Result<i64, ReadError> {
+    pub(crate) fn end_before(&self, position: u64) -> Result<i64, ReadError> {
         let mut scan = self.scan(0, position)?;
         let mut end = self.base_offset;
         while let Some(batch) = scan.next_intact()? {
@@ -491,7 +491,7 @@ impl Segment {
 
     /// Whether the first message, and all from the last index entry on, have magic 0 or 1. Such a segment has no leader
     /// epochs.
-    pub fn is_legacy(&self) -> bool {
+    pub(crate) fn is_legacy(&self) -> bool {
         let last = self.with_indexes(|ix, files| match ix.offset.entries() {
             0 => Ok(None),
             n => Ok(u64::try_from(OffsetEntry::decode(&ix.offset.entry(files, n - 1)?).position).ok()),
@@ -514,7 +514,7 @@ impl Segment {
     }
 
     /// Returns the aborted transactions of this segment.
-    pub fn aborted(&self) -> Result<Arc<Vec<AbortedTxn>>, StorageError> {
+    pub(crate) fn aborted(&self) -> Result<Arc<Vec<AbortedTxn>>, StorageError> {
         self.with_indexes(|ix, files| ix.txn.entries(files))
     }
 }

@@ -13,7 +13,7 @@ pub(super) struct SyncFailure(OnceLock<io::ErrorKind>);
 
 impl SyncFailure {
     /// Runs `sync`, unless an earlier one has failed. The error never counts as a full disk, which callers would retry.
-    pub fn run(&self, sync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    pub(super) fn run(&self, sync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         self.check()?;
         let Err(error) = sync() else { return self.check() };
         let error = match Failure::of(&error) {
@@ -27,7 +27,7 @@ impl SyncFailure {
         Err(error)
     }
 
-    pub fn check(&self) -> io::Result<()> {
+    pub(super) fn check(&self) -> io::Result<()> {
         self.0.get().map_or(Ok(()), |kind| Err(io::Error::new(*kind, "an earlier sync of this log has failed")))
     }
 }

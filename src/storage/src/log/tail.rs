@@ -114,7 +114,7 @@ pub(crate) struct TailHit {
 
 impl Tail {
     /// Adds a batch; `position` must follow the batch before it.
-    pub fn push(self: &Arc<Self>, cache: &TailCache, batch: TailBatch, contents: Contents<'_>) {
+    pub(crate) fn push(self: &Arc<Self>, cache: &TailCache, batch: TailBatch, contents: Contents<'_>) {
         let mut ring = lock(&self.ring);
         if ring.batches.len() >= TAIL_BATCHES {
             let oldest = ring.first_serial();
@@ -142,7 +142,7 @@ impl Tail {
     ///
     /// `collect` gets the parts of consecutive complete batches of one segment, starting with the requested one. The caller
     /// must drop them if [`TailHit::len`] is 0.
-    pub fn find(
+    pub(crate) fn find(
         &self,
         offset: i64,
         upper_bound: i64,
@@ -184,7 +184,7 @@ impl Tail {
     }
 
     /// Returns the segment's base offset and the byte position of the first batch that ends at or after `offset`.
-    pub fn position_of(&self, offset: i64) -> Option<(i64, u64)> {
+    pub(crate) fn position_of(&self, offset: i64) -> Option<(i64, u64)> {
         let ring = lock(&self.ring);
         ring.batches.get(ring.first_reaching(offset)?).map(|b| (b.segment, b.position))
     }
@@ -197,12 +197,12 @@ impl Tail {
     }
 
     /// Returns the memory that the cached batches take.
-    pub fn cached_bytes(&self) -> usize {
+    pub(crate) fn cached_bytes(&self) -> usize {
         lock(&self.ring).cached.iter().map(|cached| cached.charge).sum()
     }
 
     /// Forgets everything: after a truncation, or when the log falls idle or is closed.
-    pub fn clear(&self) {
+    pub(crate) fn clear(&self) {
         let mut ring = lock(&self.ring);
         ring.batches = VecDeque::new();
         ring.cached = VecDeque::new();

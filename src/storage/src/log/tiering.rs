@@ -187,7 +187,7 @@ impl LogSnapshot {
     }
 
     /// Returns the bytes of the segments that begin at `offset` or later.
-    pub fn size_from(&self, offset: i64) -> u64 {
+    pub(crate) fn size_from(&self, offset: i64) -> u64 {
         let first = self.segments.partition_point(|s| s.base_offset < offset);
         (first..self.segments.len()).map(|index| self.size_of(index)).sum()
     }

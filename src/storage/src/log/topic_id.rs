@@ -34,7 +34,7 @@ impl Log {
     }
 
     /// Sets the topic id and writes `partition.metadata`. Fails if the log has a different id.
-    pub fn assign_topic_id(&mut self, id: Uuid) -> Result<(), LogError> {
+    pub(crate) fn assign_topic_id(&mut self, id: Uuid) -> Result<(), LogError> {
         match self.topic_id {
             Some(found) if found == id => Ok(()),
             Some(found) => Err(LogError::InconsistentTopicId {

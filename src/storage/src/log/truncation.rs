@@ -193,7 +193,7 @@ impl Log {
     }
 
     /// Syncs a truncation that an earlier opening of this log left unfinished.
-    pub fn sync_half_truncation(&mut self) -> Result<(), StorageError> {
+    pub(crate) fn sync_half_truncation(&mut self) -> Result<(), StorageError> {
         self.files.sync_dir().map_err(|e| self.files.error("", e))?;
         self.durability.truncation_unsynced = true;
         self.sync_truncation()

@@ -77,7 +77,7 @@ pub(crate) struct TxnIndex {
 }
 
 impl TxnIndex {
-    pub fn new(name: String, exists: bool) -> TxnIndex {
+    pub(crate) fn new(name: String, exists: bool) -> TxnIndex {
         TxnIndex { name, exists, file: FileSlot::default(), loaded: None, is_unwritten: false }
     }
 
@@ -91,20 +91,20 @@ impl TxnIndex {
         Ok(file)
     }
 
-    pub fn set_name(&mut self, name: String) {
+    pub(crate) fn set_name(&mut self, name: String) {
         self.name = name;
     }
 
-    pub fn file_to_sync(&mut self, files: &LogFiles) -> io::Result<Option<Arc<dyn File>>> {
+    pub(crate) fn file_to_sync(&mut self, files: &LogFiles) -> io::Result<Option<Arc<dyn File>>> {
         if self.exists { self.open(files).map(Some) } else { Ok(None) }
     }
 
     /// As [`Self::file_to_sync`], but never creates the file: the segment may have been deleted meanwhile.
-    pub fn existing_file(&self, files: &LogFiles) -> io::Result<Option<Arc<dyn File>>> {
+    pub(crate) fn existing_file(&self, files: &LogFiles) -> io::Result<Option<Arc<dyn File>>> {
         self.exists.then(|| self.file.get().map_or_else(|| files.open(&self.name, OpenMode::ReadWrite), Ok)).transpose()
     }
 
-    pub fn close(&mut self) {
+    pub(crate) fn close(&mut self) {
         self.file.close();
         self.loaded.take_if(|_| !self.is_unwritten);
     }
@@ -133,7 +133,7 @@ impl TxnIndex {
     }
 
     /// Returns all entries. Fails with `InvalidData` if one cannot be decoded.
-    pub fn entries(&mut self, files: &LogFiles) -> io::Result<Arc<Vec<AbortedTxn>>> {
+    pub(crate) fn entries(&mut self, files: &LogFiles) -> io::Result<Arc<Vec<AbortedTxn>>> {
         if let Some(loaded) = &self.loaded {
             return Ok(loaded.clone());
         }
@@ -147,7 +147,7 @@ impl TxnIndex {
     }
 
     /// Loads and opens the index, so that [`Self::append`] needs no further file descriptor.
-    pub fn prepare(&mut self, files: &LogFiles) -> io::Result<()> {
+    pub(crate) fn prepare(&mut self, files: &LogFiles) -> io::Result<()> {
         self.write_out(files)?;
         let entries = self.entries(files)?;
         self.open(files)?;
@@ -157,17 +157,17 @@ impl TxnIndex {
 
     /// Reserves space for `count` more entries, which are then appended or [released](Self::unreserve). The filler has
     /// an invalid version, so after a crash the index is rebuilt.
-    pub fn reserve(&mut self, files: &LogFiles, count: usize) -> io::Result<()> {
+    pub(crate) fn reserve(&mut self, files: &LogFiles, count: usize) -> io::Result<()> {
         let end = self.entries(files)?.len() * ABORTED_TXN_SIZE;
         self.open(files)?.write_all_at(&vec![0x7f; count * ABORTED_TXN_SIZE], end as u64)
     }
 
-    pub fn unreserve(&mut self, files: &LogFiles) -> io::Result<()> {
+    pub(crate) fn unreserve(&mut self, files: &LogFiles) -> io::Result<()> {
         let count = self.entries(files)?.len();
         self.keep(files, count)
     }
 
-    pub fn append(&mut self, files: &LogFiles, txn: AbortedTxn) -> io::Result<()> {
+    pub(crate) fn append(&mut self, files: &LogFiles, txn: AbortedTxn) -> io::Result<()> {
         let mut entries = self.entries(files)?;
         let file = self.open(files)?;
         file.write_all_at(&txn.encode(), (entries.len() * ABORTED_TXN_SIZE) as u64)?;
@@ -178,7 +178,7 @@ impl TxnIndex {
     }
 
     /// Keeps transactions that ended below `offset`.
-    pub fn truncate_to(&mut self, files: &LogFiles, offset: i64) -> io::Result<()> {
+    pub(crate) fn truncate_to(&mut self, files: &LogFiles, offset: i64) -> io::Result<()> {
         let mut entries = self.entries(files)?;
         if let Some(keep) = entries.iter().position(|txn| txn.last_offset >= offset) {
             if !self.is_unwritten {
@@ -192,18 +192,18 @@ impl TxnIndex {
     }
 
     /// Returns the readable entries of a file that may be corrupt.
-    pub fn salvage(&self, files: &LogFiles) -> io::Result<Vec<AbortedTxn>> {
+    pub(crate) fn salvage(&self, files: &LogFiles) -> io::Result<Vec<AbortedTxn>> {
         Ok(decode_all(&self.read(files)?).flatten().collect())
     }
 
     /// Replaces the entries in memory. The file is unchanged until [`Self::write_out`].
-    pub fn replace(&mut self, entries: Vec<AbortedTxn>) {
+    pub(crate) fn replace(&mut self, entries: Vec<AbortedTxn>) {
         self.loaded = Some(Arc::new(entries));
         self.is_unwritten = true;
     }
 
     /// Removes a file that cannot be read, and continues without entries.
-    pub fn discard(&mut self, files: &LogFiles) -> io::Result<()> {
+    pub(crate) fn discard(&mut self, files: &LogFiles) -> io::Result<()> {
         self.keep(files, 0)?;
         self.loaded = None;
         self.is_unwritten = false;
@@ -213,7 +213,7 @@ impl TxnIndex {
     /// Writes the entries that [`Self::replace`] has set. Correct entries in the file are not rewritten, because they
     /// may be the only record of a corrupt marker, and rewriting may need disk space. Returns whether it wrote any
     /// entries.
-    pub fn write_out(&mut self, files: &LogFiles) -> io::Result<bool> {
+    pub(crate) fn write_out(&mut self, files: &LogFiles) -> io::Result<bool> {
         if !self.is_unwritten {
             return Ok(false);
         }
@@ -232,7 +232,7 @@ impl TxnIndex {
     }
 
     /// Whether the file's content can belong to a segment with these offsets.
-    pub fn is_sane(&mut self, files: &LogFiles, offsets: Range<i64>) -> io::Result<bool> {
+    pub(crate) fn is_sane(&mut self, files: &LogFiles, offsets: Range<i64>) -> io::Result<bool> {
         if !self.exists {
             return Ok(true);
         }

@@ -63,7 +63,7 @@ pub(super) struct Verification {
 impl Verification {
     /// Whether the verification stays valid after this batch. With epoch bumps, the previous transaction's marker has
     /// the epoch that is being verified, and does not affect this transaction.
-    pub fn outlasts(&self, header: &BatchHeader) -> bool {
+    pub(crate) fn outlasts(&self, header: &BatchHeader) -> bool {
         !header.is_transactional() || self.bumps_epoch && header.is_control() && header.producer_epoch == self.epoch
     }
 }
@@ -76,11 +76,11 @@ pub(super) struct Verifications {
 }
 
 impl Verifications {
-    pub fn get(&self, producer_id: i64) -> Option<&Verification> {
+    pub(super) fn get(&self, producer_id: i64) -> Option<&Verification> {
         self.by_producer.get(&producer_id)
     }
 
-    pub fn start(
+    pub(super) fn start(
         &mut self,
         producer: Producer,
         sequence: i32,
@@ -107,12 +107,12 @@ impl Verifications {
         entry.guard
     }
 
-    pub fn remove(&mut self, producer_id: i64) {
+    pub(super) fn remove(&mut self, producer_id: i64) {
         self.by_producer.remove(&producer_id);
     }
 
     /// Removes the verifications that began at `wall_ms` or earlier.
-    pub fn remove_until(&mut self, wall_ms: i64) {
+    pub(crate) fn remove_until(&mut self, wall_ms: i64) {
         self.by_producer.retain(|_, entry| entry.wall_ms > wall_ms);
     }
 }

@@ -37,7 +37,7 @@ struct Backlog {
 
 impl Unsynced {
     /// Makes the next flush sync the directory, and the file `name` if one is given.
-    pub fn note_change(&mut self, name: Option<String>) {
+    pub(crate) fn note_change(&mut self, name: Option<String>) {
         self.last_change += 1;
         let Some(name) = name else { return };
         let mut backlog = lock(&self.backlog);
@@ -47,32 +47,32 @@ impl Unsynced {
     }
 
     /// Makes the next flush sync and close a segment that holds its files open.
-    pub fn note_roll(&mut self, segment: &Arc<Segment>) {
+    pub(crate) fn note_roll(&mut self, segment: &Arc<Segment>) {
         self.last_change += 1;
         lock(&self.backlog).rolled.insert(self.last_change, Arc::downgrade(segment));
     }
 
-    pub fn has_rolled_segments(&self) -> bool {
+    pub(crate) fn has_rolled_segments(&self) -> bool {
         !lock(&self.backlog).rolled.is_empty()
     }
 
     /// Replaces a small file, and makes the next flush sync it.
-    pub fn replace_file(&mut self, files: &LogFiles, name: &str, content: &[u8]) -> Result<(), StorageError> {
+    pub(crate) fn replace_file(&mut self, files: &LogFiles, name: &str, content: &[u8]) -> Result<(), StorageError> {
         files.replace(name, content)?;
         self.note_change(Some(name.to_owned()));
         Ok(())
     }
 
-    pub fn last_change(&self) -> u64 {
+    pub(crate) fn last_change(&self) -> u64 {
         self.last_change
     }
 
-    pub fn has_changes(&self) -> bool {
+    pub(super) fn has_changes(&self) -> bool {
         self.last_change > self.last_synced_change
     }
 
     /// Selects all changes so far, and the `closed` segments, which must begin with the one at the recovery point.
-    pub fn select(&mut self, closed: &[Arc<Segment>]) -> Selection {
+    pub(super) fn select(&mut self, closed: &[Arc<Segment>]) -> Selection {
         let listed = &mut lock(&self.backlog).closed;
         let last_listed = listed.keys().next_back().copied();
         let new = closed.iter().rev().take_while(|segment| Some(segment.base_offset) > last_listed);
@@ -82,7 +82,7 @@ impl Unsynced {
     }
 
     /// Removes the changes up to and including `change`, and the segments that begin below `base_offset`.
-    pub fn on_synced(&mut self, change: u64, base_offset: i64) {
+    pub(super) fn on_synced(&mut self, change: u64, base_offset: i64) {
         self.last_synced_change = self.last_synced_change.max(change);
         let mut backlog = lock(&self.backlog);
         while backlog.by_first_change.first().is_some_and(|(first, _)| *first <= change)
@@ -105,7 +105,7 @@ impl Unsynced {
     }
 
     /// Forgets the closed segments after a truncation. The next request lists the remaining ones again.
-    pub fn on_truncated(&mut self) {
+    pub(crate) fn on_truncated(&mut self) {
         lock(&self.backlog).closed.clear();
     }
 }
@@ -120,17 +120,17 @@ pub(super) struct Selection {
 
 impl Selection {
     /// Returns the closed segments that are still unsynced, oldest first.
-    pub fn closed_segments(&self) -> Vec<Arc<Segment>> {
+    pub(super) fn closed_segments(&self) -> Vec<Arc<Segment>> {
         lock(&self.backlog).closed.range(..self.closed_end).filter_map(|(_, segment)| segment.upgrade()).collect()
     }
 
     /// Returns the segments of [`Unsynced::note_roll`], oldest first.
-    pub fn rolled_segments(&self) -> Vec<Arc<Segment>> {
+    pub(crate) fn rolled_segments(&self) -> Vec<Arc<Segment>> {
         lock(&self.backlog).rolled.range(..=self.last_change).filter_map(|(_, segment)| segment.upgrade()).collect()
     }
 
     /// Returns the names of the files that are still unsynced, in the order of their latest changes.
-    pub fn file_names(&self) -> Vec<String> {
+    pub(crate) fn file_names(&self) -> Vec<String> {
         let backlog = lock(&self.backlog);
         let selected = backlog.by_first_change.iter().take_while(|(first, _)| *first <= self.last_change);
         let ordered: BTreeSet<_> = selected.map(|(_, name)| (backlog.last_changes.get(name), name)).collect();

@@ -22,7 +22,7 @@ pub const REPLICATION_OFFSET: &str = "replication-offset-checkpoint";
 /// The checkpoint of the offsets up to which logs have been compacted.
 pub const CLEANER_OFFSET: &str = "cleaner-offset-checkpoint";
 /// A marker file that exists only between a clean shutdown and the next startup.
-pub const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
+pub(crate) const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 
 /// A marker file that exists while truncated logs are unsynced. Kafka ignores files that it does not know.
 pub const TRUNCATING: &str = "ottla-truncating";
@@ -141,14 +141,14 @@ pub enum CleanShutdown {
 
 /// Reads an existing `.kafka_cleanshutdown` without removing it. Its presence means a clean shutdown, whatever it
 /// contains.
-pub fn read_clean_shutdown(storage: &dyn Storage, dir: &Path) -> CleanShutdown {
+pub(crate) fn read_clean_shutdown(storage: &dyn Storage, dir: &Path) -> CleanShutdown {
     let bytes = storage.read(&dir.join(CLEAN_SHUTDOWN)).unwrap_or_default();
     CleanShutdown::Yes { broker_epoch: broker_epoch(&String::from_utf8_lossy(&bytes)) }
 }
 
 /// Removes `.kafka_cleanshutdown`, so that a crash from here on counts as an unclean shutdown. Call before logs are
 /// opened. `has_logs` is whether the directory held logs at startup.
-pub fn remove_clean_shutdown(storage: &dyn Storage, dir: &Path, has_logs: bool) -> io::Result<()> {
+pub(crate) fn remove_clean_shutdown(storage: &dyn Storage, dir: &Path, has_logs: bool) -> io::Result<()> {
     match storage.remove_file(&dir.join(CLEAN_SHUTDOWN)) {
         Ok(()) => {}
         // Sync even if the marker is gone. The process that removed it may have been killed before the sync, and a
@@ -183,7 +183,7 @@ pub fn end_truncation(storage: &dyn Storage, dir: &Path) -> io::Result<()> {
 }
 
 /// Syncs the truncations that an earlier process left unsynced. Call before logs are opened.
-pub fn settle_truncation(storage: &dyn Storage, dir: &Path) -> io::Result<()> {
+pub(crate) fn settle_truncation(storage: &dyn Storage, dir: &Path) -> io::Result<()> {
     if !storage.exists(&dir.join(TRUNCATING)) {
         return Ok(());
     }

@@ -86,14 +86,14 @@ impl LogDirs {
     }
 
     /// Returns the sorted ids of the directories that are not offline, for the broker's registration.
-    pub fn online_ids(&self) -> Vec<Uuid> {
+    pub(crate) fn online_ids(&self) -> Vec<Uuid> {
         let mut ids: Vec<Uuid> = self.dirs.iter().filter(|d| !d.is_offline()).filter_map(|d| d.id).collect();
         ids.sort();
         ids
     }
 
     /// Whether all directories are offline, in which case the node stops.
-    pub fn all_offline(&self) -> bool {
+    pub(crate) fn all_offline(&self) -> bool {
         self.dirs.iter().all(LogDir::is_offline)
     }
 

@@ -128,7 +128,7 @@ impl KnownLog {
 
 /// Whether a partition's directory has no segment left. Such a log is as lost as one without a directory.
 /// An empty file below the recovery point counts as none.
-pub fn has_no_segment(storage: &dyn Storage, dir: &Path, recovery_point: i64) -> bool {
+pub(crate) fn has_no_segment(storage: &dyn Storage, dir: &Path, recovery_point: i64) -> bool {
     // A directory that cannot be read fails when its log is opened. Opening also swaps a cleaned segment in.
     let is_segment = |entry: &DirEntry| match entry.name.strip_suffix(".log").map(str::parse::<i64>) {
         Some(Ok(base_offset)) => entry.len > 0 || entry.link.is_some() || base_offset >= recovery_point,

@@ -16,19 +16,19 @@
 pub mod checkpoints;
 pub mod duplicates;
 pub mod failed;
-pub mod found;
+pub(crate) mod found;
 pub mod recreated;
 pub mod removed;
-pub mod stop;
+pub(crate) mod stop;
 pub mod strays;
-pub mod truncation;
+pub(crate) mod truncation;
 
 #[cfg(test)]
 mod tests;
 
 pub use checkpoints::{Checkpoint, LogCheckpoints};
 pub use failed::{FailedLog, unopened};
-pub use found::{Found, FoundFuture, KnownLog, has_no_segment, open_or_replace, previous_broker_epoch};
+pub use found::{Found, FoundFuture, KnownLog, open_or_replace, previous_broker_epoch};
 pub use recreated::{RecreatedLogs, would_lead_unchecked};
 pub use stop::Logs;
 pub use strays::Strays;

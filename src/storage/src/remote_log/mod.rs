@@ -35,6 +35,7 @@ pub use confirmation::{Confirmation, SegmentIds};
 pub use lineage::{Part, TieredLog};
 pub use segment::{Event, RemoteSegment, SegmentKey, State, Update, metadata_key};
 pub use segments::RemoteSegments;
-pub use span::{Continuation, SPAN_BYTES, Span, loading_bytes};
+pub use span::{Continuation, Span, loading_bytes};
+pub(crate) use span::SPAN_BYTES;
 pub use tasks::{RemoteLogStats, Repair};
 pub use window::{AbortSearch, CorruptSegment, Parsed, Window};

@@ -9,7 +9,7 @@ use ottla_base::ids::Uuid;
 use std::ops::Range;
 
 /// The size of a prefetched range. The time of a request to a store depends little on its size.
-pub const SPAN_BYTES: usize = 4 << 20;
+pub(crate) const SPAN_BYTES: usize = 4 << 20;
 
 /// Where a window has ended in its segment.
 #[derive(Clone, Debug)]

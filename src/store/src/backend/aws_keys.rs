@@ -60,7 +60,7 @@ impl Origin {
         }
     }
 
-    pub fn failure(self, error: object_store::Error) -> KeyError {
+    pub(super) fn failure(self, error: object_store::Error) -> KeyError {
         let why = match error {
             // The outer error would blame S3.
             object_store::Error::Generic { source, .. } => crate::Error::from(&*source),
@@ -83,7 +83,7 @@ pub(super) enum Source {
 }
 
 impl Source {
-    pub fn origin(&self) -> Origin {
+    pub(super) fn origin(&self) -> Origin {
         match self {
             Source::Keys(_) => Origin::Variables,
             Source::WebIdentity(_) => Origin::WebIdentity,
@@ -105,7 +105,7 @@ pub(super) struct Chain<'a> {
 
 impl<'a> Chain<'a> {
     /// `settings` are those of the plugin below `storage.`. They override the variables one by one.
-    pub fn new(environment: Environment<'a>, settings: &BTreeMap<String, String>, profile: Option<&str>) -> Chain<'a> {
+    pub(super) fn new(environment: Environment<'a>, settings: &BTreeMap<String, String>, profile: Option<&str>) -> Chain<'a> {
         // `AWS_SESSION_TOKEN` is valid only with the access key from the environment.
         let has_own_key = settings.contains_key("aws.access.key.id");
         let valid =
@@ -117,7 +117,7 @@ impl<'a> Chain<'a> {
     }
 
     /// Returns the first source that is configured, or the `only` one that may be used.
-    pub fn choose(&self, only: Option<Origin>) -> Result<Source, KeyError> {
+    pub(super) fn choose(&self, only: Option<Origin>) -> Result<Source, KeyError> {
         use Origin::{Container, Instance, Profile, Variables, WebIdentity};
         for origin in [Variables, WebIdentity, Profile, Container, Instance] {
             let found = match origin {
@@ -140,7 +140,7 @@ impl<'a> Chain<'a> {
     }
 
     /// Returns the provider of a source's keys. It sends no request until it is asked for them.
-    pub fn open(&self, source: Source, http: &Connector) -> Result<AwsCredentialProvider, KeyError> {
+    pub(super) fn open(&self, source: Source, http: &Connector) -> Result<AwsCredentialProvider, KeyError> {
         let (origin, region) = (source.origin(), self.region.as_deref().unwrap_or(DEFAULT_REGION));
         let of_sdk = |source| Arc::new(SdkProvider::new(source, region, http.clone()));
         let options = match source {
@@ -163,7 +163,7 @@ impl<'a> Chain<'a> {
     }
 
     /// Returns the access key of the settings or the variables.
-    pub fn keys(&self) -> Result<Option<AwsCredential>, CredentialError> {
+    pub(super) fn keys(&self) -> Result<Option<AwsCredential>, CredentialError> {
         let (id, secret) = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY");
         match (self.get(Key::AccessKeyId), self.get(Key::SecretAccessKey)) {
             (Some(key_id), Some(secret_key)) => {

@@ -89,7 +89,7 @@ impl CredentialProvider for SdkProvider {
 }
 
 impl SdkProvider {
-    pub fn new(source: SdkSource, region: &str, http: Connector) -> SdkProvider {
+    pub(super) fn new(source: SdkSource, region: &str, http: Connector) -> SdkProvider {
         let fetcher = Arc::new(Fetcher { source, region: Region::new(region.to_owned()), http });
         SdkProvider { fetcher, state: Mutex::default() }
     }

@@ -54,7 +54,7 @@ impl std::fmt::Debug for Federation {
 }
 
 impl Federation {
-    pub fn new(json: &Value, client: Arc<Client>) -> Result<Federation, CredentialError> {
+    pub(super) fn new(json: &Value, client: Arc<Client>) -> Result<Federation, CredentialError> {
         let source = &json["credential_source"];
         let subject = match (source["file"].as_str(), url(source, "url")?) {
             (Some(path), _) => Subject::File(path.to_owned()),

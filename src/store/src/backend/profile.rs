@@ -52,7 +52,7 @@ pub(super) struct WebIdentity {
 }
 
 impl Profile {
-    pub fn of(environment: Environment<'_>) -> Profile {
+    pub(super) fn of(environment: Environment<'_>) -> Profile {
         let in_home = |path: &str| Some(format!("{}/{path}", variable(environment, ottla_os::environment::HOME)?));
         let file = |named: &str, usual: &str| match variable(environment, named) {
             // The usual way to hide a file from the SDKs.
@@ -72,7 +72,7 @@ impl Profile {
     }
 
     /// Selects another profile of the same files, if there is a `name`.
-    pub fn named(self, name: Option<&str>) -> Profile {
+    pub(super) fn named(self, name: Option<&str>) -> Profile {
         match name {
             Some(name) => Profile { name: name.to_owned(), is_named: true, ..self },
             None => self,
@@ -80,12 +80,12 @@ impl Profile {
     }
 
     /// Returns a setting, even if the profile has no usable credentials.
-    pub fn get(&self, key: &str) -> Option<String> {
+    pub(super) fn get(&self, key: &str) -> Option<String> {
         self.values().ok()?.remove(key)
     }
 
     /// Returns the credentials, or `None` if the profile has none or is a missing default profile.
-    pub fn read(&self) -> Result<Option<ProfileCredentials>, CredentialError> {
+    pub(super) fn read(&self) -> Result<Option<ProfileCredentials>, CredentialError> {
         // A missing file may have held the intended identity. `get` still reads the region from the other file.
         for File { path, .. } in self.files.iter().flatten().filter(|file| file.is_named) {
             std::fs::metadata(path).map_err(|error| CredentialError::ProfileFile { path: path.clone(), error })?;
@@ -117,7 +117,7 @@ impl Profile {
     }
 
     /// Returns the text of the config file and of the credentials file. That of a missing file is empty.
-    pub fn texts(&self) -> Result<[String; 2], CredentialError> {
+    pub(super) fn texts(&self) -> Result<[String; 2], CredentialError> {
         let read = |file: &Option<File>| {
             let Some(File { path, is_named }) = file else { return Ok(String::new()) };
             match ottla_security::read_file(path) {

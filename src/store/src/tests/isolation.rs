@@ -15,7 +15,7 @@ pub(crate) fn assert_is_mock(url: &Url) {
 
 /// Runs `test` in a child process and returns true, or returns false in that child. The child has an empty home
 /// directory and no cloud's variables except `variables`, because the libraries read some from the process.
-pub fn ran_in_child(test: impl Fn(), variables: &[(&str, &str)]) -> bool {
+pub(crate) fn ran_in_child(test: impl Fn(), variables: &[(&str, &str)]) -> bool {
     if std::env::var_os(MARK).is_some() {
         return false;
     }

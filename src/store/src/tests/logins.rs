@@ -7,11 +7,11 @@ use crate::{Fault, Store};
 use serde_json::json;
 use tokio::io::AsyncReadExt;
 
-pub fn store(keys: &[(&str, &str)], variables: &[(&str, &str)]) -> Store {
+pub(super) fn store(keys: &[(&str, &str)], variables: &[(&str, &str)]) -> Store {
     Store::of(&config(keys), &owned(variables)).unwrap().unwrap()
 }
 
-pub async fn probe(store: &Store, server: &Server) -> Seen {
+pub(super) async fn probe(store: &Store, server: &Server) -> Seen {
     assert_eq!(store.probe().await, Ok(()));
     // The client of GCS escapes the hyphen in the name.
     server.seen("probe").pop().unwrap()

@@ -13,14 +13,14 @@ use tokio::net::TcpSocket;
 
 /// A request that the server has read.
 #[derive(Clone, Debug)]
-pub struct Seen {
+pub(super) struct Seen {
     /// The method and the target.
     pub line: String,
     pub headers: hyper::HeaderMap,
     pub body: Vec<u8>,
 }
 
-pub enum Reply {
+pub(super) enum Reply {
     Usual,
     With(u16, &'static str),
     /// Status 503 with `Retry-After` in seconds.
@@ -28,7 +28,7 @@ pub enum Reply {
     Never,
 }
 
-pub struct Server {
+pub(super) struct Server {
     pub url: String,
     state: Arc<State>,
 }
@@ -42,12 +42,12 @@ struct State {
 }
 
 impl Server {
-    pub fn start(reply: impl FnMut(&Seen) -> Reply + Send + 'static) -> Server {
+    pub(super) fn start(reply: impl FnMut(&Seen) -> Reply + Send + 'static) -> Server {
         Server::with_link(reply, drop)
     }
 
     /// `on_bytes` is called with the size of each piece of a body that arrives.
-    pub fn with_link(
+    pub(crate) fn with_link(
         reply: impl FnMut(&Seen) -> Reply + Send + 'static,
         on_bytes: impl Fn(usize) + Send + Sync + 'static,
     ) -> Server {
@@ -76,7 +76,7 @@ impl Server {
     }
 
     /// Returns an S3 store at this server.
-    pub fn s3(&self, more: &[(&str, &str)]) -> Store {
+    pub(crate) fn s3(&self, more: &[(&str, &str)]) -> Store {
         let keys = [
             ("~storage.url", "s3://bucket"),
             ("~storage.s3.endpoint.url", &*self.url),
@@ -87,13 +87,13 @@ impl Server {
     }
 
     /// Returns the requests whose line contains `words`.
-    pub fn seen(&self, words: &str) -> Vec<Seen> {
+    pub(super) fn seen(&self, words: &str) -> Vec<Seen> {
         self.state.seen.lock().iter().filter(|seen| seen.line.contains(words)).cloned().collect()
     }
 }
 
 impl Seen {
-    pub fn header(&self, name: &str) -> &str {
+    pub(super) fn header(&self, name: &str) -> &str {
         self.headers.get(name).map_or("", |value| value.to_str().unwrap())
     }
 }

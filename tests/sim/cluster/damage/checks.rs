@@ -26,7 +26,7 @@ const FRUITLESS_MS: u64 = 200;
 
 impl World {
     /// Runs and checks one consumer fetch, at a random offset of a random replica.
-    pub fn consume_anywhere(&mut self) -> Run {
+    pub(crate) fn consume_anywhere(&mut self) -> Run {
         let id = self.any();
         let keys = self.truth.held_by(id);
         if keys.is_empty() || self.machine(id).busy_until > self.now || self.machine(id).disk.is_stopped() {
@@ -59,7 +59,7 @@ impl World {
 
     /// A replica has recorded lost offsets. If it was not corrupted itself, it has skipped offsets that its leader is
     /// missing.
-    pub fn note_loss(&mut self, id: i32, key: Key) -> Run {
+    pub(crate) fn note_loss(&mut self, id: i32, key: Key) -> Run {
         if self.load == Load::Damage {
             ensure!(self.damage.harmed.iter().any(|(_, of)| *of == key), "{id} has lost offsets of unharmed {key:?}");
             self.damage.harmed.insert((id, key));
@@ -68,7 +68,7 @@ impl World {
     }
 
     /// Checks that an intact follower removes no committed record by truncating its log to `offset`.
-    pub fn check_keeps_committed(&mut self, id: i32, leader: i32, key: Key, offset: i64) -> Run {
+    pub(crate) fn check_keeps_committed(&mut self, id: i32, leader: i32, key: Key, offset: i64) -> Run {
         if self.load != Load::Damage || self.damage.is_harmed(id, key) {
             return Ok(());
         }
@@ -98,7 +98,7 @@ impl World {
     }
 
     /// Records that a follower got a response and made no progress.
-    pub fn check_pace(&mut self, id: i32, key: Key, asked: &FetchPosition) -> Run {
+    pub(crate) fn check_pace(&mut self, id: i32, key: Key, asked: &FetchPosition) -> Run {
         let (now, times) = (self.now, self.damage.fruitless.entry((id, key)).or_default());
         times.retain(|(at, position)| at + FRUITLESS_MS > now && position == asked);
         times.push((now, *asked));
@@ -119,7 +119,7 @@ impl World {
     }
 
     /// Finds a replica that starts below a deletion that any replica of its partition remembers.
-    pub fn what_is_undeleted(&self) -> Option<String> {
+    pub(crate) fn what_is_undeleted(&self) -> Option<String> {
         self.truth.partitions.iter().filter(|_| self.load == Load::Damage).find_map(|(key, committed)| {
             let log_of = |id: &i32| Some((*id, self.machines[*id as usize - 1].replica(*key)?.partition.log()));
             let mut logs = committed.registration.replicas.iter().filter_map(log_of);
@@ -130,7 +130,7 @@ impl World {
     }
 
     /// Finds a corrupted replica that is not fully repaired yet.
-    pub fn what_is_corrupt(&self) -> Option<String> {
+    pub(crate) fn what_is_corrupt(&self) -> Option<String> {
         self.damage.harmed.iter().find_map(|(id, key)| {
             let (machine, committed) = (&self.machines[*id as usize - 1], &self.truth.partitions[key]);
             let replica = machine.replica(*key)?;
@@ -148,7 +148,7 @@ impl World {
 impl Committed {
     /// Returns the batches that the high watermark of a corrupted leader has newly committed. The first of `disks` is
     /// the leader's. Batches that the leader knows it has lost are read from the other disks.
-    pub fn newly_committed_batches<'a>(
+    pub(crate) fn newly_committed_batches<'a>(
         &self,
         disks: impl Iterator<Item = &'a SimStorage> + Clone,
         log: &LogSnapshot,

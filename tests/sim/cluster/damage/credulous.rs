@@ -13,7 +13,7 @@ use std::path::Path;
 impl World {
     /// Before a startup, rewrites the checksums of the files that the planted bug trusts, so that corruption goes
     /// unnoticed.
-    pub fn forge_checksums(&mut self, id: i32) -> Run {
+    pub(crate) fn forge_checksums(&mut self, id: i32) -> Run {
         let paths = match self.bug {
             Some(Bug::CheckpointsBelieved) => {
                 Vec::from([LOG_START_OFFSET, RECOVERY_POINT, REPLICATION_OFFSET].map(|it| Path::new(LOG_DIR).join(it)))
@@ -29,7 +29,7 @@ impl World {
     }
 
     /// Returns the end of a log's first segment, if a planted bug takes it for expired.
-    pub fn expired_by_index(&mut self, id: i32, key: Key) -> Option<i64> {
+    pub(crate) fn expired_by_index(&mut self, id: i32, key: Key) -> Option<i64> {
         self.bug.filter(|bug| *bug == Bug::TimeIndexBelieved)?;
         let (now, disk) = (self.clock(id), self.machine(id).disk.clone());
         let indexes = files::paths(&disk, &self.truth.partitions.get(&key)?.topic, ".timeindex");

@@ -15,7 +15,7 @@ const ABORT_BYTES: usize = 34;
 const MANIFEST: &str = ".ottla-manifest.deleted";
 
 /// One `.log` file.
-pub struct SegmentFile {
+pub(crate) struct SegmentFile {
     pub path: PathBuf,
     pub size: usize,
     /// The batches with a valid CRC, by position.
@@ -23,7 +23,7 @@ pub struct SegmentFile {
 }
 
 impl SegmentFile {
-    pub fn read(disk: &SimStorage, path: PathBuf) -> Run<SegmentFile> {
+    pub(crate) fn read(disk: &SimStorage, path: PathBuf) -> Run<SegmentFile> {
         let bytes = Bytes::from(disk.read(&path)?);
         let (mut batches, mut at) = (Vec::new(), 0);
         while at + MAGIC_AT < bytes.len() {
@@ -40,17 +40,17 @@ impl SegmentFile {
     }
 
     /// Whether the file contains only valid batches.
-    pub fn is_sound(&self) -> bool {
+    pub(crate) fn is_sound(&self) -> bool {
         self.batches.iter().map(|(_, batch)| batch.bytes.len()).sum::<usize>() == self.size
     }
 }
 
-pub fn dir_of_topic(topic: &str) -> PathBuf {
+pub(crate) fn dir_of_topic(topic: &str) -> PathBuf {
     dir_of(&(topic.to_owned(), 0))
 }
 
 /// Returns the sorted paths of the files in a topic's log whose names end with `suffix`.
-pub fn paths(disk: &SimStorage, topic: &str, suffix: &str) -> Vec<PathBuf> {
+pub(crate) fn paths(disk: &SimStorage, topic: &str, suffix: &str) -> Vec<PathBuf> {
     let dir = dir_of_topic(topic);
     let names = disk.read_dir(&dir).into_iter().flatten().map(|entry| entry.name);
     let mut paths: Vec<PathBuf> = names.filter(|name| name.ends_with(suffix)).map(|name| dir.join(name)).collect();
@@ -58,13 +58,13 @@ pub fn paths(disk: &SimStorage, topic: &str, suffix: &str) -> Vec<PathBuf> {
     paths
 }
 
-pub fn segments(disk: &SimStorage, topic: &str) -> Run<Vec<SegmentFile>> {
+pub(crate) fn segments(disk: &SimStorage, topic: &str) -> Run<Vec<SegmentFile>> {
     paths(disk, topic, ".log").into_iter().map(|path| SegmentFile::read(disk, path)).collect()
 }
 
 impl World {
     /// Prints each replica's batches, number of aborted transactions, leader epoch checkpoint and manifest.
-    pub fn print_logs(&self) {
+    pub(crate) fn print_logs(&self) {
         for (topic, machine) in
             self.truth.partitions.values().flat_map(|it| self.machines.iter().map(move |m| (&it.topic, m)))
         {
@@ -97,7 +97,7 @@ fn describe(batch: &Batch) -> String {
 
 /// Whether startup can detect that this segment is missing or truncated. A power failure may lose the manifest's last
 /// change.
-pub fn is_accounted_for(disk: &SimStorage, topic: &str, segment: &SegmentFile) -> bool {
+pub(crate) fn is_accounted_for(disk: &SimStorage, topic: &str, segment: &SegmentFile) -> bool {
     let base = segment.path.file_stem().and_then(|stem| stem.to_str()?.parse::<i64>().ok()).unwrap_or(-1);
     let manifest = disk.read(&dir_of_topic(topic).join(MANIFEST)).unwrap_or_default();
     let is_checksum = |word: &str| word.len() == 8 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
@@ -111,7 +111,7 @@ pub fn is_accounted_for(disk: &SimStorage, topic: &str, segment: &SegmentFile) -
 
 /// Returns the batch that begins at `offset`. The search runs backwards, because an older batch with a corrupt base
 /// offset may have the same value.
-pub fn batch_at(disk: &SimStorage, topic: &str, offset: i64) -> Run<Option<Batch>> {
+pub(crate) fn batch_at(disk: &SimStorage, topic: &str, offset: i64) -> Run<Option<Batch>> {
     for path in paths(disk, topic, ".log").into_iter().rev() {
         let mut batches = SegmentFile::read(disk, path)?.batches.into_iter().map(|(_, batch)| batch);
         if let Some(batch) = batches.rfind(|batch| batch.base == offset) {

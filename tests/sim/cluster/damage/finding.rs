@@ -14,7 +14,7 @@ impl World {
     /// Runs some steps of the background scan on each log. The scan is slow while faults are injected, so that readers
     /// reach the corruption first. Only a log with bit rot gets further full scans: the first scan must find all
     /// corruption that existed at startup.
-    pub fn scrub(&mut self, id: i32) -> Run {
+    pub(crate) fn scrub(&mut self, id: i32) -> Run {
         if !matches!(self.load, Load::Damage | Load::Healthy) {
             return Ok(());
         }
@@ -40,7 +40,7 @@ impl World {
     }
 
     /// Returns the result of a read, or `None` if it failed on a corrupted replica.
-    pub fn unless_corrupt<T>(&mut self, id: i32, key: Key, result: Result<T, ReadError>) -> Run<Option<T>> {
+    pub(crate) fn unless_corrupt<T>(&mut self, id: i32, key: Key, result: Result<T, ReadError>) -> Run<Option<T>> {
         match result {
             Ok(read) => Ok(Some(read)),
             Err(error) if self.damage.is_harmed(id, key) && !self.machine(id).disk.is_stopped() => {
@@ -53,7 +53,7 @@ impl World {
         }
     }
 
-    pub fn examine(&mut self, id: i32, key: Key, error: &ReadError) -> Run {
+    pub(crate) fn examine(&mut self, id: i32, key: Key, error: &ReadError) -> Run {
         if !self.process(id)?.replicas.contains_key(&key) {
             return Ok(());
         }

@@ -31,7 +31,7 @@ const FIELDS: [(&str, Range<usize>); 4] = [
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Harm {
+pub(super) enum Harm {
     NewDisk,
     RestoredDisk,
     LostDirectory,
@@ -51,7 +51,7 @@ pub enum Harm {
 }
 
 impl Harm {
-    pub fn needs_stop(self) -> bool {
+    pub(super) fn needs_stop(self) -> bool {
         !matches!(self, Harm::Rot | Harm::ClockAhead | Harm::HungDisk)
     }
 }
@@ -96,7 +96,7 @@ impl World {
     }
 
     /// Returns whether a machine may lose writes, as in a power failure. If so, marks its replicas as corrupted.
-    pub fn may_lose_writes(&mut self, id: i32) -> bool {
+    pub(crate) fn may_lose_writes(&mut self, id: i32) -> bool {
         if self.load != Load::Damage {
             return self.load != Load::Healthy;
         }

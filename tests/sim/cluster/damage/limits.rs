@@ -8,7 +8,7 @@ use super::files;
 impl World {
     /// Detects the limit in which recovery truncates the only in-sync replica to `end`, at corruption above the
     /// checkpointed `high_watermark`.
-    pub fn note_recovered(&mut self, id: i32, key: Key, end: i64, high_watermark: i64) {
+    pub(crate) fn note_recovered(&mut self, id: i32, key: Key, end: i64, high_watermark: i64) {
         let Some(committed) = self.truth.partitions.get(&key).filter(|_| self.damage.is_harmed(id, key)) else {
             return;
         };
@@ -17,7 +17,7 @@ impl World {
     }
 
     /// Detects the limit in which a reassignment removes a replica while every ISR member has undetected corruption.
-    pub fn note_removed(&mut self, key: Key) {
+    pub(crate) fn note_removed(&mut self, key: Key) {
         let Some(committed) = self.truth.partitions.get(&key) else { return };
         let is_unnoticed = |id: &i32| {
             let machine = &self.machines[*id as usize - 1];
@@ -34,7 +34,7 @@ impl World {
 
     /// Detects the limit in which a leader has lost its tail unnoticed, and a follower has too few records to reject
     /// it.
-    pub fn note_leading(&mut self, id: i32, key: Key) {
+    pub(crate) fn note_leading(&mut self, id: i32, key: Key) {
         let log_of = |id: i32| Some(self.machines[id as usize - 1].replica(key)?.partition.log());
         let Some(log) = log_of(id).filter(|_| self.damage.is_unaware(id, key)) else { return };
         let (committed, end) = (&self.truth.partitions[&key], log.log_end_offset());

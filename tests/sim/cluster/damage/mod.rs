@@ -11,7 +11,7 @@
 mod any_file;
 mod checks;
 mod credulous;
-pub mod files;
+pub(super) mod files;
 mod finding;
 mod harm;
 mod limits;
@@ -26,19 +26,19 @@ use ottla_replication::partition::{Acks, FetchPosition};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// `retention.ms`. Records reach this age only when a clock is wrong.
-pub const RETENTION_MS: i64 = 7 * 86_400_000;
+pub(super) const RETENTION_MS: i64 = 7 * 86_400_000;
 /// How long a process may take to stop cleanly. Then it is killed.
 const STOP_MS: u64 = 2_000;
 
 const PRODUCERS: &[(bool, Option<Acks>)] = &[(true, Some(Acks::All)), (true, Some(Acks::All))];
-pub const TOPICS: [Topic; 3] = [
+pub(super) const TOPICS: [Topic; 3] = [
     Topic { name: "two-of-three", replicas: 3, min_isr: "2", may_be_unclean: false, producers: PRODUCERS },
     Topic { name: "one-of-three", replicas: 3, min_isr: "1", may_be_unclean: false, producers: PRODUCERS },
     Topic { name: "moving", replicas: 2, min_isr: "1", may_be_unclean: false, producers: PRODUCERS },
 ];
 
 /// The counted corruption events. A full run fails if one of them never happens.
-pub const EVERYTHING: &[&str] = &[
+pub(super) const EVERYTHING: &[&str] = &[
     "abort indexes lost",
     "all brokers down",
     "any file: bit flipped",
@@ -72,7 +72,7 @@ pub const EVERYTHING: &[&str] = &[
 
 /// The corruption that has been injected since the cluster last recovered.
 #[derive(Debug, Default)]
-pub struct Damage {
+pub(super) struct Damage {
     /// Replicas that may be missing records, possibly without having detected it.
     harmed: BTreeSet<(i32, Key)>,
     /// Replicas that may serve a corrupt batch, because it changed after its check or no later batch reveals the
@@ -89,26 +89,26 @@ pub struct Damage {
 }
 
 impl Damage {
-    pub fn is_harmed(&self, id: i32, key: Key) -> bool {
+    pub(super) fn is_harmed(&self, id: i32, key: Key) -> bool {
         self.harmed.contains(&(id, key))
     }
 
-    pub fn is_rotten(&self, id: i32, key: Key) -> bool {
+    pub(super) fn is_rotten(&self, id: i32, key: Key) -> bool {
         self.rotten.contains(&(id, key))
     }
 
-    pub fn is_unaware(&self, id: i32, key: Key) -> bool {
+    pub(super) fn is_unaware(&self, id: i32, key: Key) -> bool {
         self.unaware.contains(&(id, key))
     }
 
-    pub fn keeps_down(&self, id: i32) -> bool {
+    pub(super) fn keeps_down(&self, id: i32) -> bool {
         self.kept_down.contains(&id)
     }
 }
 
 impl World {
     /// Runs one seed of the corruption workload.
-    pub fn run_damage(&mut self) -> Run {
+    pub(super) fn run_damage(&mut self) -> Run {
         if self.has_transactions {
             self.begin_transactions()?;
             self.corrupt_and_heal()?;

@@ -10,7 +10,7 @@ use std::ops::Range;
 
 impl World {
     /// Checks a replica after every change.
-    pub fn check_no_alarm(&self, id: i32, key: Key) -> Run {
+    pub(crate) fn check_no_alarm(&self, id: i32, key: Key) -> Run {
         let replica = self.machines[id as usize - 1].replica(key).filter(|_| self.is_healthy(key));
         let Some(replica) = replica else { return Ok(()) };
         let (topic, lost) = (&replica.name.0, replica.partition.log().lost());
@@ -21,7 +21,7 @@ impl World {
     }
 
     /// Checks a log that has just been opened.
-    pub fn check_opened_intact(&self, id: i32, key: Key, known: &KnownLog, log: &Log) -> Run {
+    pub(crate) fn check_opened_intact(&self, id: i32, key: Key, known: &KnownLog, log: &Log) -> Run {
         let is_false_alarm = self.is_healthy(key) && known.is_truncated(log);
         ensure!(!is_false_alarm, "{id} reports that healthy {} has lost its end", log.dir().display());
         self.check_nothing_aside(id, key)
@@ -29,7 +29,7 @@ impl World {
 
     /// Recognises the limit in docs/reference/files.md: a follower sets committed records aside that compaction has
     /// removed from its leader, because it cannot know that a later unclean election has lost nothing.
-    pub fn excuses_truncation(&mut self, id: i32, leader: i32, key: Key, offset: i64) -> Run<bool> {
+    pub(crate) fn excuses_truncation(&mut self, id: i32, leader: i32, key: Key, offset: i64) -> Run<bool> {
         let Some(replica) = self.machines[id as usize - 1].replica(key) else { return Ok(false) };
         let log = replica.partition.log();
         let is_excused = offset < log.high_watermark()
@@ -46,7 +46,7 @@ impl World {
     }
 
     /// Whether the files of a replica have a compaction gap at `offsets`, followed by a committed batch.
-    pub fn is_compacted_away(&self, id: i32, key: Key, offsets: Range<i64>) -> Run<bool> {
+    pub(crate) fn is_compacted_away(&self, id: i32, key: Key, offsets: Range<i64>) -> Run<bool> {
         let Some(committed) = self.truth.partitions.get(&key).filter(|it| it.is_compacted) else { return Ok(false) };
         let machine = &self.machines[id as usize - 1];
         let _unhindered = machine.unhindered();
@@ -56,7 +56,7 @@ impl World {
     }
 
     /// Checks a replica's directory after a recovery or a truncation.
-    pub fn check_nothing_aside(&self, id: i32, key: Key) -> Run {
+    pub(crate) fn check_nothing_aside(&self, id: i32, key: Key) -> Run {
         if !self.is_healthy(key) || self.health.excused_asides.contains(&(id, key)) {
             return Ok(());
         }

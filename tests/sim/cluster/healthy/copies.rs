@@ -12,11 +12,11 @@ use crate::model::Batch;
 use std::collections::BTreeMap;
 
 /// How long after its last fetch a follower's deletions are retained (docs/reference/files.md).
-pub const HOLD_MS: u64 = 20 * LAG_MS;
+pub(super) const HOLD_MS: u64 = 20 * LAG_MS;
 
 impl World {
     /// Checks a follower's decision to copy the log of `leader` again.
-    pub fn check_copy_needed(&mut self, id: i32, leader: i32, key: Key) -> Run {
+    pub(crate) fn check_copy_needed(&mut self, id: i32, leader: i32, key: Key) -> Run {
         let Some(replica) = self.machines[id as usize - 1].replica(key) else { return Ok(()) };
         if !self.is_healthy(key) {
             return Ok(());
@@ -40,7 +40,7 @@ impl World {
     }
 
     /// Records the deletions that a cleaning which begins now has to retain.
-    pub fn note_cleaning(&mut self, id: i32, key: Key) -> Run {
+    pub(crate) fn note_cleaning(&mut self, id: i32, key: Key) -> Run {
         self.health.owed.remove(&(id, key));
         let leads = self.machine(id).replica(key).is_some_and(|replica| replica.partition.is_leader());
         let applied = self.process(id)?.image.partition(key.0, key.1).cloned();
@@ -59,7 +59,7 @@ impl World {
     }
 
     /// Checks a finished cleaning.
-    pub fn check_deletions_retained(&mut self, id: i32, key: Key) -> Run {
+    pub(crate) fn check_deletions_retained(&mut self, id: i32, key: Key) -> Run {
         let owed = self.health.owed.remove(&(id, key)).filter(|_| self.is_healthy(key));
         let Some((other, owed)) = owed else { return Ok(()) };
         let committed = &self.truth.partitions[&key];

@@ -19,15 +19,15 @@ use ottla_replication::partition::Acks;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A `delete.retention.ms` that elapses during most restarts.
-pub const SHORT_RETENTION_MS: i64 = 200;
+pub(super) const SHORT_RETENTION_MS: i64 = 200;
 
 const PLAIN: (bool, Option<Acks>) = (false, Some(Acks::All));
 const IDEMPOTENT: (bool, Option<Acks>) = (true, Some(Acks::All));
 /// The only topic that is not compacted. Its old records are deleted.
-pub const EVENTS: &str = "events";
+pub(super) const EVENTS: &str = "events";
 /// The compacted topic that never has a tombstone.
 const UPDATES: &str = "updates";
-pub const TOPICS: [Topic; 4] = [
+pub(super) const TOPICS: [Topic; 4] = [
     Topic { name: EVENTS, replicas: 2, min_isr: "1", may_be_unclean: false, producers: &[IDEMPOTENT] },
     Topic { name: UPDATES, replicas: 2, min_isr: "1", may_be_unclean: false, producers: &[PLAIN] },
     Topic { name: "sessions", replicas: 2, min_isr: "1", may_be_unclean: false, producers: &[PLAIN] },
@@ -35,7 +35,7 @@ pub const TOPICS: [Topic; 4] = [
 ];
 
 /// The counted events of this workload. A full run fails if one of them never happens.
-pub const EVERYTHING: &[&str] = &[
+pub(super) const EVERYTHING: &[&str] = &[
     "broker returns after an outage",
     "controller loads a snapshot",
     "deletions retained for a replica",
@@ -46,7 +46,7 @@ pub const EVERYTHING: &[&str] = &[
 
 /// What the checks remember.
 #[derive(Debug, Default)]
-pub struct Health {
+pub(super) struct Health {
     /// Whether all other brokers are killed during the outage.
     kills_survivors: bool,
     /// Whether a disk may have lost or changed data. That ends the checks.
@@ -66,13 +66,13 @@ pub struct Health {
 }
 
 impl Health {
-    pub fn of(seed: u64) -> Health {
+    pub(super) fn of(seed: u64) -> Health {
         Health { kills_survivors: seed % 4 == 2, ..Health::default() }
     }
 }
 
 /// Returns the key of a producer's `n`th record in a compacted topic, and whether the record is a tombstone.
-pub fn key_of_record(topic: &str, n: u64) -> (String, bool) {
+pub(super) fn key_of_record(topic: &str, n: u64) -> (String, bool) {
     match n % 1_000 {
         // These keys are never overwritten, so that copying the log takes several fetches.
         0..30 if n.is_multiple_of(2) => (format!("fixed-{n}"), false),
@@ -85,7 +85,7 @@ pub fn key_of_record(topic: &str, n: u64) -> (String, bool) {
 
 impl World {
     /// Runs one seed of the workload without disk faults.
-    pub fn run_healthy(&mut self) -> Run {
+    pub(super) fn run_healthy(&mut self) -> Run {
         if self.has_transactions {
             self.begin_transactions()?;
         }

@@ -10,11 +10,11 @@ use super::super::{Run, ensure};
 use ottla_metadata::PartitionRegistration;
 
 /// How long an election may take once the controller and the necessary brokers are in service.
-pub const ELECTION_MS: u64 = 2_500;
+pub(super) const ELECTION_MS: u64 = 2_500;
 
 impl World {
     /// Records a committed change of a partition.
-    pub fn note_isr_change(&mut self, key: Key, before: &PartitionRegistration, after: &PartitionRegistration) {
+    pub(crate) fn note_isr_change(&mut self, key: Key, before: &PartitionRegistration, after: &PartitionRegistration) {
         let health = &mut self.health;
         if after.has_leader() && ![&before.isr, &before.elr].iter().any(|it| it.contains(&after.leader)) {
             health.unclean_epochs.insert(key, after.leader_epoch);
@@ -25,7 +25,7 @@ impl World {
     }
 
     /// Records which replicas were outside the ISR and the ELR when a member wrote its checkpoints.
-    pub fn note_checkpoint(&mut self, id: i32) {
+    pub(crate) fn note_checkpoint(&mut self, id: i32) {
         let machine = &self.machines[id as usize - 1];
         let Some(process) = machine.process.as_ref().filter(|_| !machine.disk.is_stopped()) else { return };
         for key in process.replicas.keys() {
@@ -38,7 +38,7 @@ impl World {
     }
 
     /// Checks all partitions. It runs several times a second.
-    pub fn check_waits(&mut self) -> Run {
+    pub(crate) fn check_waits(&mut self) -> Run {
         let before = std::mem::take(&mut self.health.electable_since);
         for (key, committed) in &self.truth.partitions {
             let state = &committed.registration;

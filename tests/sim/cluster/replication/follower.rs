@@ -19,7 +19,7 @@ const RESPONSE_TIMEOUT_MS: u64 = 200;
 
 impl World {
     /// Starts fetching a partition from the leader that new metadata names.
-    pub fn follows_from_now_on(&mut self, id: i32, key: Key, leader: i32) -> Run {
+    pub(crate) fn follows_from_now_on(&mut self, id: i32, key: Key, leader: i32) -> Run {
         if self.bug == Some(Bug::TruncatesToHighWatermark) {
             self.with(id, key, |partition, now| {
                 let high_watermark = partition.log().high_watermark();
@@ -38,7 +38,7 @@ impl World {
         Ok(())
     }
 
-    pub fn fetch(&mut self, id: i32, leader: i32) -> Run {
+    pub(crate) fn fetch(&mut self, id: i32, leader: i32) -> Run {
         let (now, bug) = (self.now, self.bug);
         let bytes_max = [100, 1_000, 1 << 20][self.rng.below(3) as usize];
         if self.process(id)?.fetchers.get(&leader).is_some_and(|fetcher| fetcher.call.is_some()) {
@@ -74,7 +74,7 @@ impl World {
         Ok(())
     }
 
-    pub fn fetched(&mut self, id: i32, leader: i32, token: u64, reply: Reply) -> Run {
+    pub(crate) fn fetched(&mut self, id: i32, leader: i32, token: u64, reply: Reply) -> Run {
         let is_slow = self.machine(id).is_slow;
         let fetcher = self.process(id)?.fetchers.entry(leader).or_default();
         if fetcher.call != Some(token) {
@@ -321,7 +321,7 @@ impl World {
         full.into_iter().try_for_each(|key| self.leave_out(id, leader, key))
     }
 
-    pub fn on_range_response(&mut self, id: i32, leader: i32, key: Key, asked: &FetchPosition, reply: Reply) -> Run {
+    pub(crate) fn on_range_response(&mut self, id: i32, leader: i32, key: Key, asked: &FetchPosition, reply: Reply) -> Run {
         if self.bug == Some(Bug::WaitsForSilentLeader) {
             self.process(id)?.fetchers.entry(leader).or_default().call = None;
             self.due(id, 0, 2, Task::Fetch(leader));

@@ -66,7 +66,7 @@ impl Kind for TransactionCoordinator {
 }
 
 impl World {
-    pub fn load_transactions(&mut self, id: i32, key: Key, epoch: i32, image: &MetadataImage) -> Run {
+    pub(crate) fn load_transactions(&mut self, id: i32, key: Key, epoch: i32, image: &MetadataImage) -> Run {
         self.unload_coordinator(id, key)?;
         if epoch == 0 {
             self.write_initial_state(id, key)?;

@@ -174,7 +174,7 @@ impl World {
     }
 
     /// Sends the group coordinator's response if the request was part of a transaction.
-    pub fn on_offsets_response(&mut self, id: i32, token: RequestToken, response: &GroupResponse) -> Run {
+    pub(crate) fn on_offsets_response(&mut self, id: i32, token: RequestToken, response: &GroupResponse) -> Run {
         self.txn.asked.remove(&token).map_or(Ok(()), |asked| self.respond_for_group(id, &asked, response))
     }
 

@@ -28,7 +28,7 @@ use std::ops::Range;
 
 /// All transaction attempts, and what the logs have committed for them.
 #[derive(Debug, Default)]
-pub struct Ledger {
+pub(super) struct Ledger {
     pub attempts: Vec<Attempt>,
     /// The coordinator's logged state, by transactional id.
     pub ids: BTreeMap<String, Recorded>,
@@ -43,7 +43,7 @@ pub struct Ledger {
 
 /// A transaction as its producer sees it.
 #[derive(Debug)]
-pub struct Attempt {
+pub(super) struct Attempt {
     pub name: &'static str,
     pub producer: Producer,
     pub version: i16,
@@ -61,7 +61,7 @@ pub struct Attempt {
 
 /// What the coordinator's log says of a transactional id.
 #[derive(Debug, Default)]
-pub struct Recorded {
+pub(super) struct Recorded {
     last: Option<Transaction>,
     /// The offset of the last record for this transactional id.
     pub offset: i64,
@@ -72,7 +72,7 @@ pub struct Recorded {
 
 /// All records ever committed to a topic, including those deleted since.
 #[derive(Debug, Default)]
-pub struct Written {
+pub(super) struct Written {
     end: i64,
     /// Key and attempt of each record, by offset.
     pub records: BTreeMap<i64, (Vec<u8>, Option<usize>)>,
@@ -82,7 +82,7 @@ pub struct Written {
 }
 
 /// The identity that a record carries in its value, or in its offset metadata.
-pub fn label(attempt: usize, number: usize) -> String {
+pub(super) fn label(attempt: usize, number: usize) -> String {
     format!("attempt {attempt} {number} ")
 }
 
@@ -93,7 +93,7 @@ fn read_label(value: &[u8]) -> Option<(usize, usize)> {
 }
 
 /// The marker in a control batch, or nothing if compaction has emptied the batch.
-pub fn marker_of(batch: &Batch) -> Run<Option<TransactionResult>> {
+pub(super) fn marker_of(batch: &Batch) -> Run<Option<TransactionResult>> {
     let Some((_, key, value)) = batch.key_values()?.pop() else { return Ok(None) };
     match ControlRecord::decode(&key, value.as_deref()) {
         Ok(ControlRecord::Commit { .. }) => Ok(Some(Commit)),
@@ -103,7 +103,7 @@ pub fn marker_of(batch: &Batch) -> Run<Option<TransactionResult>> {
 }
 
 impl Attempt {
-    pub fn new(name: &'static str, producer: Producer, version: i16, copies: Option<Range<i64>>) -> Attempt {
+    pub(super) fn new(name: &'static str, producer: Producer, version: i16, copies: Option<Range<i64>>) -> Attempt {
         Attempt {
             name,
             producer,
@@ -129,7 +129,7 @@ impl Attempt {
 
 impl World {
     /// Adds a partition's newly committed batches to the ledger.
-    pub fn keep_ledger(&mut self, key: Key) -> Run {
+    pub(crate) fn keep_ledger(&mut self, key: Key) -> Run {
         let Some(committed) = self.truth.partitions.get(&key) else { return Ok(()) };
         ensure!(!committed.has_lost, "{} has lost records", committed.topic);
         let Some(topic) = TOPICS.iter().find(|topic| topic.name == committed.topic) else { return Ok(()) };
@@ -262,24 +262,24 @@ impl Ledger {
 
     // ---- producers ----
 
-    pub fn asks_to_end(&mut self, n: usize, result: TransactionResult) {
+    pub(super) fn asks_to_end(&mut self, n: usize, result: TransactionResult) {
         self.attempts[n].end = Some((result, self.end_of(STATE) - 1));
     }
 
-    pub fn is_given(&mut self, process: usize, producer: Producer) -> Run {
+    pub(super) fn is_given(&mut self, process: usize, producer: Producer) -> Run {
         let owner = *self.owners.entry((producer.id, producer.epoch)).or_insert(process);
         ensure!(owner == process, "producers {owner} and {process} both have {producer:?}");
         ensure!((0..i16::MAX).contains(&producer.epoch), "nobody can fence {producer:?}");
         Ok(())
     }
 
-    pub fn is_reported_committed(&self, n: usize) -> Run<&Attempt> {
+    pub(super) fn is_reported_committed(&self, n: usize) -> Run<&Attempt> {
         let attempt = &self.attempts[n];
         ensure!(attempt.result() == Some(Commit), "the commit of transaction {n} is acknowledged: {attempt:?}");
         Ok(attempt)
     }
 
-    pub fn end_is_rejected(&self, n: usize, error: KafkaError) -> Run {
+    pub(super) fn end_is_rejected(&self, n: usize, error: KafkaError) -> Run {
         use KafkaError::{InvalidProducerIdMapping, InvalidTxnState, ProducerFenced};
         let attempt = &self.attempts[n];
         let is_the_last = self.ids.get(attempt.name).is_some_and(|recorded| {
@@ -291,7 +291,7 @@ impl Ledger {
         Ok(())
     }
 
-    pub fn is_returned_offset(&self, offset: i64) -> Run {
+    pub(super) fn is_returned_offset(&self, offset: i64) -> Run {
         ensure!(
             offset == INVALID_OFFSET || self.copied.contains(&offset),
             "offset {offset} is told without its output"
@@ -301,17 +301,17 @@ impl Ledger {
 
     // ---- queries ----
 
-    pub fn end_of(&self, topic: &str) -> i64 {
+    pub(super) fn end_of(&self, topic: &str) -> i64 {
         self.topics.get(topic).map_or(0, |written| written.end)
     }
 
     /// Whether the last transaction of an id is this producer's, and began above `offset` of the coordinator's log.
-    pub fn has_begun_since(&self, name: &str, producer: Producer, offset: i64) -> bool {
+    pub(super) fn has_begun_since(&self, name: &str, producer: Producer, offset: i64) -> bool {
         self.ids.get(name).and_then(|recorded| recorded.began).is_some_and(|(of, at)| of == producer && at > offset)
     }
 
     /// Returns the outcome of an attempt, if it is decided. A record without a transaction counts as committed.
-    pub fn result_of(&self, attempt: Option<usize>) -> Option<TransactionResult> {
+    pub(super) fn result_of(&self, attempt: Option<usize>) -> Option<TransactionResult> {
         attempt.map_or(Some(Commit), |n| self.attempts[n].result())
     }
 
@@ -319,12 +319,12 @@ impl Ledger {
         self.copied.last().copied().unwrap_or(0)
     }
 
-    pub fn is_all_copied(&self) -> bool {
+    pub(super) fn is_all_copied(&self) -> bool {
         let mut rest = self.topics.get(SOURCE).into_iter().flat_map(|source| source.records.range(self.copied_to()..));
         rest.all(|(_, (_, attempt))| self.result_of(*attempt) != Some(Commit))
     }
 
-    pub fn what_hangs(&self) -> Option<String> {
+    pub(super) fn what_hangs(&self) -> Option<String> {
         let is_open = |it: &Recorded| it.last.as_ref().is_some_and(|last| matches!(last.state, Ongoing | Prepare(_)));
         self.ids.iter().find(|(_, it)| is_open(it)).map(|(name, it)| format!("the transaction of {name} hangs: {it:?}"))
     }

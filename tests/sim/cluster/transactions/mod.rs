@@ -37,18 +37,18 @@ const REQUEST_TIMEOUT_MS: u64 = 150;
 /// The input topic of the copier, a consume-transform-produce client.
 const SOURCE: &str = "source";
 /// The copier's output topic. Other producers write to it too, one without transactions. Its old records are deleted.
-pub const JOURNAL: &str = "journal";
+pub(super) const JOURNAL: &str = "journal";
 const TABLE: &str = "table";
-pub const STATE: &str = "transaction-state";
+pub(super) const STATE: &str = "transaction-state";
 
-pub const TOPICS: [Topic; 5] = [
+pub(super) const TOPICS: [Topic; 5] = [
     Topic { name: SOURCE, ..OFFSETS },
     Topic { name: JOURNAL, producers: &[(true, Some(Acks::All))], ..OFFSETS },
     Topic { name: TABLE, ..OFFSETS },
     Topic { name: STATE, ..OFFSETS },
     OFFSETS,
 ];
-pub const COMPACTED: [&str; 3] = [TABLE, STATE, OFFSETS.name];
+pub(super) const COMPACTED: [&str; 3] = [TABLE, STATE, OFFSETS.name];
 
 const COPIER: &str = "copier";
 /// The producer that abandons its last transaction.
@@ -57,7 +57,7 @@ const QUITTER: &str = "quitter";
 const IDS: [&str; 3] = ["writer", QUITTER, COPIER];
 
 /// The counted transaction events. A full run fails if one of them never happens.
-pub const EVERYTHING: &[&str] = &[
+pub(super) const EVERYTHING: &[&str] = &[
     "aborted batch skipped",
     "commit repeated",
     "controller registered",
@@ -84,7 +84,7 @@ pub const EVERYTHING: &[&str] = &[
 
 /// The state of the transactional workload outside the brokers: clients, requests in flight and the ledger.
 #[derive(Debug, Default)]
-pub struct Transactions {
+pub(super) struct Transactions {
     ledger: Ledger,
     producers: Vec<producers::Instance>,
     /// Commits since the faults ended, by transactional id.
@@ -106,7 +106,7 @@ pub struct Transactions {
 
 /// A request of the transaction protocol. Except in `Mark`, a `usize` is the index of an attempt in the [`Ledger`].
 #[derive(Clone, Debug)]
-pub enum Request {
+pub(super) enum Request {
     Coordinate(&'static str, Operation, Option<usize>),
     Produce(usize, &'static str, Bytes),
     /// TxnOffsetCommit of the copier.
@@ -131,7 +131,7 @@ impl Request {
 
 /// A request at the broker that has to answer it.
 #[derive(Clone, Debug)]
-pub struct Asked {
+pub(super) struct Asked {
     pub from: i32,
     pub token: u64,
     pub request: Request,
@@ -139,7 +139,7 @@ pub struct Asked {
 
 /// The sender that waits for a response.
 #[derive(Debug)]
-pub enum Asker {
+pub(super) enum Asker {
     /// A producer, with its index and the number of its request.
     Producer(usize, u64),
     /// A leader that verifies a transaction before it appends.
@@ -152,7 +152,7 @@ pub enum Asker {
 
 /// A scheduled action of the transactional workload.
 #[derive(Debug)]
-pub enum Act {
+pub(super) enum Act {
     /// A producer with this transactional id starts.
     Start(&'static str),
     /// A producer takes its next step.
@@ -176,7 +176,7 @@ fn response_of(reply: Reply) -> TransactionResponse {
 impl World {
     /// Runs one seed of the transactional workload. Failures are ignored if an unclean election has lost records
     /// (`has_lost`).
-    pub fn run_transactions(&mut self) -> Run {
+    pub(super) fn run_transactions(&mut self) -> Run {
         let result = self.transact_and_heal();
         if self.truth.partitions.values().any(|partition| partition.has_lost) {
             self.saw("records lost uncleanly");
@@ -196,7 +196,7 @@ impl World {
         self.read_all_transactions()
     }
 
-    pub fn begin_transactions(&mut self) -> Run {
+    pub(super) fn begin_transactions(&mut self) -> Run {
         self.txn.has_old_clients = !self.rng.one_in(3);
         self.txn.moves_level = self.rng.one_in(2);
         self.txn.expires_ids = self.rng.one_in(5);
@@ -211,7 +211,7 @@ impl World {
     }
 
     /// Reads and checks every replica, before and after a final compaction.
-    pub fn read_all_transactions(&mut self) -> Run {
+    pub(super) fn read_all_transactions(&mut self) -> Run {
         for id in self.ids() {
             self.read_everything(id)?;
             self.clean_fully(id)?;
@@ -230,7 +230,7 @@ impl World {
         }
     }
 
-    pub fn transact(&mut self, act: Act) -> Run {
+    pub(super) fn transact(&mut self, act: Act) -> Run {
         match act {
             Act::Start(name) => self.start_producer(name),
             Act::Proceed(n) => self.proceed(n)?,
@@ -243,7 +243,7 @@ impl World {
     }
 
     /// Reports what has not yet recovered after the faults ended.
-    pub fn what_transactions_miss(&self) -> Option<String> {
+    pub(super) fn what_transactions_miss(&self) -> Option<String> {
         let waiting = IDS.iter().find(|name| !self.is_finished_after_faults(name));
         waiting.map(|name| format!("{name} makes no progress")).or_else(|| self.txn.ledger.what_hangs())
     }
@@ -305,7 +305,7 @@ impl World {
         }
     }
 
-    pub fn serve_transaction(&mut self, id: i32, asked: Asked) -> Run {
+    pub(super) fn serve_transaction(&mut self, id: i32, asked: Asked) -> Run {
         if !self.process(id)?.serves() {
             return Ok(());
         }
@@ -328,7 +328,7 @@ impl World {
         Ok(())
     }
 
-    pub fn on_transaction_response(&mut self, id: i32, token: u64, asker: Asker, reply: Reply) -> Run {
+    pub(super) fn on_transaction_response(&mut self, id: i32, token: u64, asker: Asker, reply: Reply) -> Run {
         self.note(id, || format!("#{token} comes to {:?}", response_of(reply.clone())));
         match asker {
             Asker::Producer(n, number) => self.on_producer_response(n, number, reply),

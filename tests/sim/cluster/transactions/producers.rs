@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 /// `transaction.timeout.ms`.
-pub const TIMEOUT_MS: i32 = 700;
+pub(super) const TIMEOUT_MS: i32 = 700;
 /// The number of commits that a writer must complete after the faults end.
 const CONTENT: u32 = 2;
 const KEYS: u64 = 6;
@@ -38,7 +38,7 @@ enum Speaks {
 
 /// One process with a transactional id.
 #[derive(Debug)]
-pub struct Instance {
+pub(super) struct Instance {
     name: &'static str,
     speaks: Speaks,
     version: i16,

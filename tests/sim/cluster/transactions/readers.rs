@@ -156,7 +156,7 @@ impl World {
     }
 
     /// Checks after every change of a replica that its last stable offset has not passed an open transaction.
-    pub fn check_stable(&self, id: i32, key: Key) -> Run {
+    pub(crate) fn check_stable(&self, id: i32, key: Key) -> Run {
         let Some(replica) = self.machines[id as usize - 1].replica(key) else { return Ok(()) };
         let (ledger, topic, log) = (&self.txn.ledger, &*replica.name.0, replica.partition.log());
         let Some(written) = ledger.topics.get(topic) else { return Ok(()) };

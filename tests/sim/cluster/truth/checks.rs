@@ -20,7 +20,7 @@ impl World {
     }
 
     /// Checks a replica's invariants after every change, and adds newly committed batches to the model.
-    pub fn check_replica(&mut self, id: i32, key: Key) -> Run {
+    pub(crate) fn check_replica(&mut self, id: i32, key: Key) -> Run {
         let _unhindered = self.machine(id).unhindered();
         let history = self.history_of(id, key);
         let is_harmed = self.damage.is_harmed(id, key);
@@ -135,7 +135,7 @@ impl World {
     }
 
     /// Checks that a replica which acts as leader was elected and has every committed record.
-    pub fn check_leader(&mut self, id: i32, key: Key) -> Run {
+    pub(crate) fn check_leader(&mut self, id: i32, key: Key) -> Run {
         let _unhindered = self.machine(id).unhindered();
         let (is_harmed, is_unaware) = (self.damage.is_harmed(id, key), self.damage.is_unaware(id, key));
         if self.machine(id).replica(key).is_some_and(|replica| replica.partition.is_leader()) {
@@ -180,7 +180,7 @@ impl World {
     }
 
     /// Checks an append that is acknowledged with acks=all.
-    pub fn check_promise(&mut self, id: i32, key: Key, info: &AppendInfo, payload: u64) -> Run {
+    pub(crate) fn check_promise(&mut self, id: i32, key: Key, info: &AppendInfo, payload: u64) -> Run {
         let Some(committed) = self.truth.partitions.get(&key) else { return Ok(()) };
         if self.history_of(id, key) != Some(committed.history) {
             return Ok(());
@@ -203,7 +203,7 @@ impl World {
 
     /// Checks that a follower's truncation to `offset` goes below its high watermark only after an unclean election or
     /// corruption.
-    pub fn will_truncate(&mut self, id: i32, leader: i32, key: Key, offset: i64) -> Run {
+    pub(crate) fn will_truncate(&mut self, id: i32, leader: i32, key: Key, offset: i64) -> Run {
         let history = self.history_of(id, key);
         let committed = self.truth.partitions.get(&key).map(|committed| committed.history);
         let is_harmed = self.damage.is_harmed(id, key);
@@ -226,7 +226,7 @@ impl World {
     }
 
     /// Records that a follower's log no longer diverges from its leader's, and so belongs to the same history.
-    pub fn shares_history(&mut self, id: i32, key: Key, history: Option<u32>) -> Run {
+    pub(crate) fn shares_history(&mut self, id: i32, key: Key, history: Option<u32>) -> Run {
         if self.history_of(id, key) < history {
             self.machine(id).histories.extend(history.map(|history| (key, history)));
             if let Some(replica) = self.process(id)?.replicas.get_mut(&key) {
@@ -237,7 +237,7 @@ impl World {
     }
 
     /// Reports what has not yet recovered after the faults ended.
-    pub fn what_is_missing(&self) -> Option<String> {
+    pub(crate) fn what_is_missing(&self) -> Option<String> {
         for machine in &self.machines {
             match &machine.process {
                 _ if machine.paused_until > self.now => return Some(format!("{} is paused", machine.id)),
@@ -291,7 +291,7 @@ impl World {
     }
 
     /// Checks that all replicas have the same batches, leader epochs and producer state.
-    pub fn compare_replicas(&mut self) -> Run {
+    pub(crate) fn compare_replicas(&mut self) -> Run {
         for (key, committed) in &self.truth.partitions {
             for id in &committed.registration.replicas {
                 let machine = &mut self.machines[*id as usize - 1];

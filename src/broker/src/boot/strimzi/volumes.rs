@@ -35,14 +35,14 @@ pub(super) struct Volumes<'a> {
 impl<'a> Volumes<'a> {
     /// Loads the directories, and rejects those of another cluster or node. Cleans up after an interrupted move of the
     /// metadata log.
-    pub fn find(config: &'a NodeConfig, storage: &'a dyn Storage, cluster_id: String) -> Result<Self, StartError> {
+    pub(super) fn find(config: &'a NodeConfig, storage: &'a dyn Storage, cluster_id: String) -> Result<Self, StartError> {
         let volumes = Volumes { config, storage, cluster_id, ensemble: load(config, storage) };
         volumes.ensemble.verify_formatted(Some(&volumes.cluster_id), config.node_id).map_err(failed)?;
         metadata_move::settle(storage, &Vec::from_iter(volumes.dirs())).map_err(failed)?;
         Ok(volumes)
     }
 
-    pub fn dirs(&self) -> impl Iterator<Item = &Path> {
+    pub(super) fn dirs(&self) -> impl Iterator<Item = &Path> {
         self.ensemble.dirs.keys().map(PathBuf::as_path)
     }
 
@@ -51,13 +51,13 @@ impl<'a> Volumes<'a> {
     }
 
     /// The directory in which the metadata log is now.
-    pub fn metadata_holder(&self) -> Option<&Path> {
+    pub(crate) fn metadata_holder(&self) -> Option<&Path> {
         let mut dirs = std::iter::once(self.metadata_dir()).chain(self.dirs());
         dirs.find(|dir| self.storage.exists(&metadata_partition_dir(dir)))
     }
 
     /// Refuses a change of the volumes that would lose metadata or records.
-    pub fn check(&self) -> Result<(), StartError> {
+    pub(super) fn check(&self) -> Result<(), StartError> {
         let removed = self.removed();
         let Some(holder) = self.metadata_holder() else { return self.check_without_metadata(&removed) };
         let other = self.dirs().find(|dir| *dir != holder && self.storage.exists(&metadata_partition_dir(dir)));
@@ -135,7 +135,7 @@ impl<'a> Volumes<'a> {
 
     /// Moves the metadata log to its configured directory, formats new directories with `release`, and writes the list
     /// of volumes.
-    pub fn arrange(&self, release: &str, now: Now, rng: &mut Rng) -> Result<(), StartError> {
+    pub(crate) fn arrange(&self, release: &str, now: Now, rng: &mut Rng) -> Result<(), StartError> {
         let has_new = self.ensemble.dirs.values().any(|state| *state == MetaState::Empty);
         let formatter = has_new.then(|| self.formatter(release)).transpose()?;
         if let Some(holder) = self.metadata_holder().filter(|holder| *holder != self.metadata_dir()) {

@@ -21,14 +21,14 @@ const FETCH_BYTES: i32 = 64 << 10;
 const READ_COMMITTED: i8 = 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Backlog {
+pub(super) enum Backlog {
     None,
     Records,
     /// A transaction that began at this offset may still commit.
     OpenTransaction(i64),
 }
 
-pub async fn of(node: &Arc<Node>, partition: &Partition, mut unread: Range<i64>) -> Result<Backlog, KafkaError> {
+pub(super) async fn of(node: &Arc<Node>, partition: &Partition, mut unread: Range<i64>) -> Result<Backlog, KafkaError> {
     while !unread.is_empty() {
         let data = fetch(node, partition, unread.start).await?;
         if (data.last_stable_offset..data.high_watermark).contains(&unread.start) {

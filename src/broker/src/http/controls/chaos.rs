@@ -14,11 +14,11 @@ use std::sync::Arc;
 
 const OPEN_TRANSACTIONS_MAX: usize = 20;
 
-pub fn of(node: &Node) -> Option<&Chaos> {
+pub(super) fn of(node: &Node) -> Option<&Chaos> {
     node.testing.controls.as_ref()?.chaos.as_ref()
 }
 
-pub async fn report(nodes: &mut Nodes, user: &User, period: Period) -> HttpResult {
+pub(super) async fn report(nodes: &mut Nodes, user: &User, period: Period) -> HttpResult {
     let settings = of(&nodes.node).ok_or_else(|| Rejection::missing("the broker runs without --chaos"))?.settings;
     let responses = nodes.all(Step::ChaosHistory).await?.into_iter();
     let histories: Vec<(i32, History)> =
@@ -34,7 +34,7 @@ pub async fn report(nodes: &mut Nodes, user: &User, period: Period) -> HttpResul
     Ok(json!(Report::new(settings, &histories, period, &may_describe, &log_time)))
 }
 
-pub async fn history_locally(node: &Arc<Node>) -> HttpResult {
+pub(crate) async fn history_locally(node: &Arc<Node>) -> HttpResult {
     let Some(chaos) = of(node) else { return Ok(Value::Null) };
     let own = Arc::clone(node);
     let listing =

@@ -9,13 +9,13 @@ use ottla_coordinator::transaction::api::Operation;
 use ottla_server::node::Node;
 use serde_json::{Value, json};
 
-pub async fn rebalance(nodes: &mut Nodes, body: Value) -> HttpResult {
+pub(super) async fn rebalance(nodes: &mut Nodes, body: Value) -> HttpResult {
     let group = Fields::parse(body, &["group"])?.required_name("group")?.to_owned();
     let coordinator = nodes.node.groups.leader_for(&group, &nodes.node.metadata.image_full());
     nodes.one(coordinator.unwrap_or(nodes.node.id), Step::Rebalance { group }).await.map(|_| json!({}))
 }
 
-pub async fn rebalance_locally(node: &Node, group: String) -> HttpResult<()> {
+pub(crate) async fn rebalance_locally(node: &Node, group: String) -> HttpResult<()> {
     let error = match node.groups.request(&group, GroupRequest::Rebalance(group.clone())).await {
         Ok(GroupResponse::Done(error)) => error,
         Err(_) if node.groups.partition_for(&group).is_none() => KafkaError::GroupIdNotFound,
@@ -35,14 +35,14 @@ pub async fn rebalance_locally(node: &Node, group: String) -> HttpResult<()> {
     })
 }
 
-pub async fn fence(nodes: &mut Nodes, body: Value) -> HttpResult {
+pub(crate) async fn fence(nodes: &mut Nodes, body: Value) -> HttpResult {
     let transactional_id = Fields::parse(body, &["transactional_id"])?.required_name("transactional_id")?.to_owned();
     let coordinator = nodes.node.transactions.shards.leader_for(&transactional_id, &nodes.node.metadata.image_full());
     nodes.one(coordinator.unwrap_or(nodes.node.id), Step::Fence { transactional_id }).await.map(|_| json!({}))
 }
 
 /// Works like `Admin.fenceProducers`: the coordinator responds once the markers of an open transaction are written.
-pub async fn fence_locally(node: &Node, id: &str) -> HttpResult<()> {
+pub(crate) async fn fence_locally(node: &Node, id: &str) -> HttpResult<()> {
     let failed = |error| match error {
         KafkaError::TransactionalIdNotFound | KafkaError::InvalidRequest => {
             Rejection::missing(format!("there is no transactional id {id:?}"))

@@ -20,12 +20,12 @@ const AHEAD_MS_MAX: i64 = 100 * 366 * 24 * 3_600_000;
 const JUMP_DIVISOR: u64 = 8;
 const CLEANING_TIME_MAX: Duration = Duration::from_secs(60);
 
-pub fn read(node: &Node) -> Value {
+pub(super) fn read(node: &Node) -> Value {
     let now = node.data_time();
     json!({ "now_ms": now.wall_ms, "ahead_ms": now.ahead_ms })
 }
 
-pub async fn advance(nodes: &mut Nodes, body: Value) -> HttpResult {
+pub(super) async fn advance(nodes: &mut Nodes, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &["advance_ms"])?;
     nodes.check_known("moving the clock")?;
     // Each node advances from its own clock. If a restarted node caught up instead, its new records would be old.
@@ -39,7 +39,7 @@ pub async fn advance(nodes: &mut Nodes, body: Value) -> HttpResult {
 
 /// Advances from one timer to the next, because a timer can schedule another. For example, offsets expire a week after
 /// the last session has timed out.
-pub async fn skip_locally(node: &Arc<Node>, ms: u64) -> HttpResult<()> {
+pub(crate) async fn skip_locally(node: &Arc<Node>, ms: u64) -> HttpResult<()> {
     let total_ms = ms.min((AHEAD_MS_MAX - node.testing.skipped.ahead_ms()).unsigned_abs());
     let deadline = Instant::now() + TIMEOUT;
     let mut done_ms = 0;
@@ -80,7 +80,7 @@ async fn settle(node: &Node, with_periodic_checks: bool, deadline: Instant) -> b
     is_settled
 }
 
-pub async fn clean_logs_locally(node: &Arc<Node>) -> HttpResult<()> {
+pub(crate) async fn clean_logs_locally(node: &Arc<Node>) -> HttpResult<()> {
     let replicas = Arc::clone(&node.replicas);
     let deadline = Instant::now() + CLEANING_TIME_MAX;
     let cleaning = tokio::task::spawn_blocking(move || {

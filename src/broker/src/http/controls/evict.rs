@@ -11,7 +11,7 @@ use ottla_server::testing::eviction;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-pub async fn evict(nodes: &mut Nodes, user: &User, body: Value) -> HttpResult {
+pub(super) async fn evict(nodes: &mut Nodes, user: &User, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &["group", "member"])?;
     let (group, name) = (fields.required_name("group")?, fields.name("member")?);
     // A client may have found its coordinator through another node a moment ago.
@@ -45,7 +45,7 @@ fn has_name(member: &MemberStatus, name: &str) -> bool {
 }
 
 /// Returns the ids of the evicted members, without those that have left in the meantime.
-pub async fn evict_locally(node: &Arc<Node>, group: &str, member_ids: &[String]) -> HttpResult {
+pub(crate) async fn evict_locally(node: &Arc<Node>, group: &str, member_ids: &[String]) -> HttpResult {
     let mut evicted = Vec::new();
     for id in member_ids {
         let failed = |error| rejected(&format!("the member {id:?} cannot be evicted"), &ApiError::bare(error));

@@ -150,7 +150,7 @@ fn describe(fault: &Fault) -> Value {
     shown
 }
 
-pub async fn add(nodes: &mut Nodes, body: Value) -> HttpResult {
+pub(super) async fn add(nodes: &mut Nodes, body: Value) -> HttpResult {
     let (mut fault, node) = parse(0, body)?;
     if let Some(id) = node.filter(|id| !nodes.ids().contains(id)) {
         if nodes.node.metadata.image().broker(id).is_some() {
@@ -170,7 +170,7 @@ pub async fn add(nodes: &mut Nodes, body: Value) -> HttpResult {
     Ok(describe(&fault))
 }
 
-pub fn add_locally(own_id: i32, controls: &Controls, id: u64, asked: Value) -> HttpResult<()> {
+pub(crate) fn add_locally(own_id: i32, controls: &Controls, id: u64, asked: Value) -> HttpResult<()> {
     let (mut fault, node) = parse(id, asked)?;
     if node.is_some_and(|node| node != own_id) {
         // Other nodes store the fault as exhausted, so that it can be listed and removed while its node is down.
@@ -193,7 +193,7 @@ pub fn add_locally(own_id: i32, controls: &Controls, id: u64, asked: Value) -> H
     Ok(())
 }
 
-pub fn list_locally(controls: &Controls) -> Value {
+pub(crate) fn list_locally(controls: &Controls) -> Value {
     let faults: Vec<_> = controls.faults.load().iter().map(|fault| describe(fault)).collect();
     json!({ "faults": faults, "last_id": controls.last_fault_id.load(Ordering::Relaxed) })
 }
@@ -211,12 +211,12 @@ fn merge(responses: Vec<(i32, Value)>) -> Vec<Value> {
     all.into_values().collect()
 }
 
-pub async fn list(nodes: &mut Nodes) -> HttpResult {
+pub(super) async fn list(nodes: &mut Nodes) -> HttpResult {
     Ok(json!({ "faults": merge(nodes.all(Step::Faults).await?) }))
 }
 
 /// Returns the removed faults with their final hit counts.
-pub async fn remove(nodes: &mut Nodes, named: Option<&str>) -> HttpResult {
+pub(super) async fn remove(nodes: &mut Nodes, named: Option<&str>) -> HttpResult {
     let missing = || Rejection::missing(format!("there is no fault {:?}", named.unwrap_or_default()));
     let id = named.map(|id| id.parse().map_err(|_| missing())).transpose()?;
     let mut removed = merge(nodes.all(Step::RemoveFaults { id }).await?);
@@ -225,7 +225,7 @@ pub async fn remove(nodes: &mut Nodes, named: Option<&str>) -> HttpResult {
 }
 
 /// Removes the fault `id`, or all faults.
-pub fn remove_locally(controls: &Controls, id: Option<u64>) -> Value {
+pub(crate) fn remove_locally(controls: &Controls, id: Option<u64>) -> Value {
     let stays = |fault: &&Arc<Fault>| id.is_some_and(|id| fault.id != id);
     let before = controls.faults.rcu(|faults| faults.iter().filter(stays).cloned().collect::<Vec<_>>());
     let removed = before.iter().filter(|fault| !stays(fault)).inspect(|it| tracing::info!("Removed fault {}", it.id));

@@ -15,7 +15,7 @@ pub const FIRST_SETTINGS_FILE: &str = "ottla-first-settings";
 const STAGED_NAME: &str = "ottla-first-settings.staged";
 
 /// Records the baseline before the node serves clients. It blocks on the disk, and a failure does not stop startup.
-pub fn note_first_settings(node: &Node, is_restarted_by_tests: bool) {
+pub(crate) fn note_first_settings(node: &Node, is_restarted_by_tests: bool) {
     let Some(controls) = &node.testing.controls else { return };
     let is_kept = is_restarted_by_tests && node.config.roles.broker;
     controls.first_image.get_or_init(|| if is_kept { first_image(node) } else { node.metadata.image_full() });

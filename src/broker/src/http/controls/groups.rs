@@ -16,19 +16,19 @@ use std::sync::Arc;
 const LISTED_MAX: usize = 20;
 
 /// Returns the id of the group's coordinator. If there is none, returns this node, whose step then says why.
-pub fn coordinator(node: &Node, group: &str) -> i32 {
+pub(super) fn coordinator(node: &Node, group: &str) -> i32 {
     node.groups.leader_for(group, &node.metadata.image_full()).unwrap_or(node.id)
 }
 
 /// Returns `None` if the group does not exist.
-pub async fn status(nodes: &Nodes, group: &str) -> HttpResult<Option<GroupStatus>> {
+pub(super) async fn status(nodes: &Nodes, group: &str) -> HttpResult<Option<GroupStatus>> {
     let id = coordinator(&nodes.node, group);
     let status = nodes.one(id, Step::GroupStatus { group: group.to_owned() }).await?;
     serde_json::from_value(status)
         .map_err(|why| Rejection::unavailable(format!("invalid response of node {id}: {why}")))
 }
 
-pub async fn status_locally(node: &Node, group: &str) -> HttpResult {
+pub(crate) async fn status_locally(node: &Node, group: &str) -> HttpResult {
     if node.groups.partition_for(group).is_none() {
         return Ok(Value::Null);
     }
@@ -37,14 +37,14 @@ pub async fn status_locally(node: &Node, group: &str) -> HttpResult {
 }
 
 /// Says that a group does not exist, and lists the groups that the user may describe.
-pub async fn not_found(node: &Arc<Node>, user: &User, group: &str) -> String {
+pub(crate) async fn not_found(node: &Arc<Node>, user: &User, group: &str) -> String {
     let (groups, _) = offsets::groups(node, alive_brokers(node)).await;
     let visible = groups.iter().filter(|it| user.may(Operation::Describe, Resource::Group(&it.name)));
     format!("there is no group {group:?}; existing groups: {}", listed(visible.map(|it| format!("{:?}", it.name))))
 }
 
 /// Lists the members of a group with all of their names.
-pub fn listed_members(status: &GroupStatus) -> String {
+pub(crate) fn listed_members(status: &GroupStatus) -> String {
     listed(status.members.iter().map(|member| {
         let instance = member.instance_id.as_ref().map(|id| format!(", instance id {id:?}")).unwrap_or_default();
         format!("{:?} (client id {:?}{instance})", member.id, member.client_id)

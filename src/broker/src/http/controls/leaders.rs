@@ -7,7 +7,7 @@ use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 use ottla_server::testing::state::leader_move::LeaderMove;
 use serde_json::{Value, json};
 
-pub async fn move_leader(nodes: &mut Nodes, body: Value) -> HttpResult {
+pub(crate) async fn move_leader(nodes: &mut Nodes, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &["topic", "partition", "to"])?;
     let (topic, index) = (fields.required_name("topic")?, fields.required_index("partition")?);
     let to = fields.index("to")?;
@@ -16,7 +16,7 @@ pub async fn move_leader(nodes: &mut Nodes, body: Value) -> HttpResult {
     elect(nodes, topic, index, to).await
 }
 
-pub async fn move_coordinator(nodes: &mut Nodes, body: Value) -> HttpResult {
+pub(crate) async fn move_coordinator(nodes: &mut Nodes, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &["group", "transactional_id", "to"])?;
     // A client may have found its coordinator through another node a moment ago.
     nodes.catch_up_locally().await?;

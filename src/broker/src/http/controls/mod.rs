@@ -54,7 +54,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-pub use first_start::{FIRST_SETTINGS_FILE, note_first_settings};
+pub use first_start::FIRST_SETTINGS_FILE;
+pub(crate) use first_start::note_first_settings;
 
 /// The maximum number of controls that are running or waiting.
 const CALLS_MAX: usize = 48;
@@ -83,7 +84,7 @@ const ROUTES: [(&str, &str); 17] = [
 ];
 
 #[derive(Debug)]
-pub struct TestControls {
+pub(crate) struct TestControls {
     node: Arc<Node>,
     /// The admin listeners of the other nodes, by node id.
     peers: BTreeMap<i32, String>,
@@ -99,7 +100,7 @@ pub struct TestControls {
 }
 
 impl TestControls {
-    pub fn new(node: &Arc<Node>, peers: &[(i32, String)], report_dir: Option<&Path>) -> TestControls {
+    pub(crate) fn new(node: &Arc<Node>, peers: &[(i32, String)], report_dir: Option<&Path>) -> TestControls {
         TestControls {
             node: Arc::clone(node),
             peers: peers.iter().filter(|(id, _)| *id != node.id).cloned().collect(),
@@ -114,14 +115,14 @@ impl TestControls {
     }
 
     /// Authorizes the user, and returns the permit to hold during [`TestControls::handle`].
-    pub fn admit(&self, user: &User) -> HttpResult<OwnedSemaphorePermit> {
+    pub(crate) fn admit(&self, user: &User) -> HttpResult<OwnedSemaphorePermit> {
         user.authorize(Operation::Alter, Resource::Cluster)?;
         let permit = Arc::clone(&self.calls).try_acquire_owned();
         permit.map_err(|_| Rejection::unavailable(format!("{CALLS_MAX} controls are already in progress")))
     }
 
     /// Returns the body of the response.
-    pub async fn handle(self: Arc<Self>, user: &User, method: &Method, path: &str, body: Value) -> HttpResult<Bytes> {
+    pub(crate) async fn handle(self: Arc<Self>, user: &User, method: &Method, path: &str, body: Value) -> HttpResult<Bytes> {
         let route = path.trim_start_matches("/control").trim_matches('/');
         if method == Method::POST && route == "records" {
             return Box::pin(records::read(&self.node, user, &self.waits, &self.allowances, body)).await;

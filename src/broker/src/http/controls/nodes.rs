@@ -22,7 +22,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 /// The route under `/control/` at which a node gets steps from the others.
-pub const STEP_ROUTE: &str = "step";
+pub(crate) const STEP_ROUTE: &str = "step";
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// This timeout is longer than any timeout within a step.
 const STEP_TIME_MAX: Duration = Duration::from_secs(120);
@@ -37,7 +37,7 @@ const STEP_AGE_MS_MAX: i64 = 1000;
 /// `Hold` makes client requests wait until `Release`. `Forget` drops faults, skipped time and the files of deleted
 /// topics. `ForgetProducers` drops the producer state of restored batches, whose producers may have written more since.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Step {
+pub(super) enum Step {
     Faults,
     FailedRequests,
     Successes,
@@ -64,7 +64,7 @@ pub enum Step {
 /// `Responded`, `Pause`, `ShowErrors`, `TakeFetched` and `Resume` are methods of
 /// [`ottla_server::testing::state::consumers::Consumers`]. An offset comes with its topic and partition.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum ResetStep {
+pub(super) enum ResetStep {
     Answered,
     Pause,
     NoteCoordinators,
@@ -80,7 +80,7 @@ pub enum ResetStep {
 /// `Stage` copies the node's state, and `Write` stores that copy. `Keep` names it, or drops it if there is no name.
 /// `Partitions` lists what a copy holds, and `Fill` writes it into the recreated topics.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum SnapshotStep {
+pub(super) enum SnapshotStep {
     /// Waits until the coordinators have finished what they have begun.
     Settle,
     Stage {
@@ -105,7 +105,7 @@ pub enum SnapshotStep {
 
 /// Distinguishes the parts of a snapshot from those of an earlier one with the same name. It is stored in their files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Generation {
+pub(super) struct Generation {
     /// A random number.
     pub id: u64,
     /// The nodes that have a part.
@@ -114,7 +114,7 @@ pub struct Generation {
 
 impl Step {
     /// Decodes a step from another node. Its timestamp can be compared, because both nodes run on one machine.
-    pub fn decode(node: &Node, body: Value) -> HttpResult<Step> {
+    pub(super) fn decode(node: &Node, body: Value) -> HttpResult<Step> {
         let (sent_ms, step): (i64, Step) =
             serde_json::from_value(body).map_err(|why| Rejection::bad(format!("invalid step: {why}")))?;
         let is_fresh = node.clock.now().wall_ms.saturating_sub(sent_ms) <= STEP_AGE_MS_MAX;
@@ -123,13 +123,13 @@ impl Step {
 }
 
 /// Runs a step on this node.
-pub trait LocalNode: Send + Sync {
+pub(super) trait LocalNode: Send + Sync {
     fn run(&self, step: Step) -> Pin<Box<dyn Future<Output = HttpResult> + Send + '_>>;
 }
 
 /// The nodes that take part in one control.
 #[derive(Clone)]
-pub struct Nodes {
+pub(super) struct Nodes {
     pub node: Arc<Node>,
     local: Arc<dyn LocalNode>,
     peers: BTreeMap<i32, String>,
@@ -140,7 +140,7 @@ pub struct Nodes {
 }
 
 impl Nodes {
-    pub fn new(node: &Arc<Node>, local: Arc<dyn LocalNode>, peers: &BTreeMap<i32, String>, user: &User) -> Nodes {
+    pub(super) fn new(node: &Arc<Node>, local: Arc<dyn LocalNode>, peers: &BTreeMap<i32, String>, user: &User) -> Nodes {
         let authorization = user.authorization.clone();
         Nodes { node: Arc::clone(node), local, peers: peers.clone(), authorization, unreached: BTreeSet::new() }
     }
@@ -150,17 +150,17 @@ impl Nodes {
     }
 
     /// Returns the ids of all nodes.
-    pub fn ids(&self) -> BTreeSet<i32> {
+    pub(super) fn ids(&self) -> BTreeSet<i32> {
         self.peers.keys().copied().chain([self.node.id]).collect()
     }
 
     /// Returns whether node `id` has responded to every step so far.
-    pub fn has_responded(&self, id: i32) -> bool {
+    pub(crate) fn has_responded(&self, id: i32) -> bool {
         self.is_known(id) && !self.unreached.contains(&id)
     }
 
     /// Rejects the operation `what` if the cluster has brokers whose admin listeners are unknown.
-    pub fn check_known(&self, what: &str) -> HttpResult<()> {
+    pub(crate) fn check_known(&self, what: &str) -> HttpResult<()> {
         let other = self.node.metadata.image().alive_brokers().map(|broker| broker.id).find(|id| !self.is_known(*id));
         let Some(id) = other else { return Ok(()) };
         let why = format!("{what} needs a single broker, or a cluster of `ottla cluster`; there is also broker {id}");
@@ -168,14 +168,14 @@ impl Nodes {
     }
 
     /// Rejects the operation `what` if a node has failed to respond.
-    pub fn check_reached(&self, what: &str) -> HttpResult<()> {
+    pub(crate) fn check_reached(&self, what: &str) -> HttpResult<()> {
         let rejection = |id| Rejection::unavailable(format!("{what} needs every node, and node {id} does not respond"));
         self.unreached.first().map_or(Ok(()), |id| Err(rejection(id)))
     }
 
     /// Runs the step on all nodes concurrently. When all are done, returns their responses by node id, or the first
     /// error.
-    pub async fn all(&mut self, step: Step) -> HttpResult<Vec<(i32, Value)>> {
+    pub(super) async fn all(&mut self, step: Step) -> HttpResult<Vec<(i32, Value)>> {
         let ids = self.peers.keys().copied().chain([self.node.id]);
         let mut tasks = JoinSet::new();
         for id in ids.filter(|id| !self.unreached.contains(id)) {
@@ -193,7 +193,7 @@ impl Nodes {
     }
 
     /// Runs the step on the coordinator `id`.
-    pub async fn one(&self, id: i32, step: Step) -> HttpResult {
+    pub(super) async fn one(&self, id: i32, step: Step) -> HttpResult {
         if !self.is_known(id) {
             return Err(Rejection::conflict(format!("the coordinator is broker {id}: ask its admin listener")));
         }
@@ -203,13 +203,13 @@ impl Nodes {
     }
 
     /// Waits until every node has applied the controller's latest metadata, so that clients of any node see it.
-    pub async fn catch_up(&mut self) -> HttpResult<()> {
+    pub(crate) async fn catch_up(&mut self) -> HttpResult<()> {
         let step = self.catch_up_step().await?;
         self.all(step).await.map(drop)
     }
 
     /// Waits until this node has applied the controller's latest metadata. Another node that is frozen delays nothing.
-    pub async fn catch_up_locally(&self) -> HttpResult<()> {
+    pub(crate) async fn catch_up_locally(&self) -> HttpResult<()> {
         let step = self.catch_up_step().await?;
         self.local.run(step).await.map(drop)
     }

@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// this number exactly.
 const PRODUCER_ID_MIN: u64 = 1 << 52;
 
-pub async fn produce(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
+pub(super) async fn produce(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &[&new_record::FIELDS[..], &["create", "retry"]].concat())?;
     let name = fields.required_name("topic")?;
     user.authorize(Operation::Write, Resource::Topic(name))?;

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-pub async fn render(
+pub(super) async fn render(
     own: &Arc<Node>,
     nodes: &mut Nodes,
     user: &User,

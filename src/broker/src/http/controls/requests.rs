@@ -25,7 +25,7 @@ use std::sync::Arc;
 /// Marks that are set within one millisecond run slightly ahead of the clock.
 const AHEAD_MS_MAX: i64 = 1000;
 
-pub async fn list(own: &Arc<Node>, nodes: &mut Nodes, user: &User, mark: Option<&str>) -> HttpResult {
+pub(super) async fn list(own: &Arc<Node>, nodes: &mut Nodes, user: &User, mark: Option<&str>) -> HttpResult {
     let invalid = |_| Rejection::bad("the path must end with a mark from POST /control/mark");
     let mark = mark.map(str::parse::<i64>).transpose().map_err(invalid)?;
     // Run these concurrently, because each may have to wait for an unresponsive node.
@@ -101,7 +101,7 @@ fn faults_since(report: &Value, mark: i64, now_ms: i64) -> Option<String> {
     ))
 }
 
-pub fn list_locally(controls: &Controls) -> Value {
+pub(crate) fn list_locally(controls: &Controls) -> Value {
     json!(controls.failed.lock().all())
 }
 

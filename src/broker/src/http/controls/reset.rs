@@ -46,7 +46,7 @@ use std::time::Duration;
 /// Fetches resume after this time, in case the node that runs the reset has died.
 const PAUSE_TIME_MAX: Duration = Duration::from_secs(60);
 
-pub async fn reset(nodes: &mut Nodes, user: &User, local: &Mutex<LocalSnapshots>, body: Value) -> HttpResult {
+pub(super) async fn reset(nodes: &mut Nodes, user: &User, local: &Mutex<LocalSnapshots>, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &["snapshot", "keep_topics"])?;
     let keeps_topics = fields.flag("keep_topics")?;
     nodes.check_known("a reset")?;
@@ -109,7 +109,7 @@ async fn replace_topics(
     Ok(groups)
 }
 
-pub async fn run_locally(node: &Arc<Node>, state: &Controls, step: ResetStep) -> HttpResult {
+pub(crate) async fn run_locally(node: &Arc<Node>, state: &Controls, step: ResetStep) -> HttpResult {
     match step {
         ResetStep::Answered => return Ok(json!(state.consumers.responded_to())),
         ResetStep::Pause => state.consumers.pause(PAUSE_TIME_MAX),

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const ITEMS_PER_REQUEST: usize = 500;
 
 /// Restores the settings of `wanted`. Returns whether any setting had to be changed.
-pub async fn restore(node: &Node, wanted: &MetadataImage) -> HttpResult<bool> {
+pub(crate) async fn restore(node: &Node, wanted: &MetadataImage) -> HttpResult<bool> {
     const WHAT: &str = "the topics were reset, but the settings cannot be restored";
     let present = node.metadata.image_full();
     let requests = [configs, quotas, users, acls].map(|requests| requests(&present, wanted)).concat();

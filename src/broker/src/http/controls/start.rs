@@ -28,7 +28,7 @@ const UNKNOWN: &str = "?";
 
 /// The default is the beginning of every topic.
 #[derive(Debug, Default)]
-pub struct Start {
+pub(super) struct Start {
     /// The offsets of each topic, by partition index. A topic that is deleted and created again has another id.
     ends: BTreeMap<Uuid, Vec<Option<i64>>>,
     /// The [`fingerprint`]s of the topics that had records, but that the user could not describe. Without them, a later
@@ -37,7 +37,7 @@ pub struct Start {
     is_unknown: bool,
 }
 
-pub async fn take(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
+pub(super) async fn take(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     let earlier = Start::in_field(&Fields::parse(body, &["complete"])?, "complete")?;
     node.wait_for_existing_topics().await;
     let start = match earlier {
@@ -48,7 +48,7 @@ pub async fn take(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     Ok(json!({ "start": start.to_text() }))
 }
 
-pub fn unknown() -> Rejection {
+pub(super) fn unknown() -> Rejection {
     Rejection::conflict(
         "the test's start is unknown, because a node was down or paused or a login was missing when the test began. \
          Restart or resume the node, or log in, before the test writes records, or read from the beginning",
@@ -64,7 +64,7 @@ enum Leaderless {
 }
 
 impl Start {
-    pub async fn now(node: &Arc<Node>, user: &User) -> Start {
+    pub(super) async fn now(node: &Arc<Node>, user: &User) -> Start {
         Start::of_topics(node, user, |_| true, Leaderless::Skip).await
     }
 
@@ -123,13 +123,13 @@ impl Start {
     }
 
     /// Whether no offset at all is known.
-    pub fn is_unknown(&self) -> bool {
+    pub(crate) fn is_unknown(&self) -> bool {
         self.is_unknown
     }
 
     /// Returns the offset from which a partition that now ends at `log_end` is read, if it is known. A larger offset
     /// dates from before a reset, and is dropped, so that it stays without effect when the partition has grown.
-    pub fn offset(&mut self, topic: Uuid, index: i32, log_end: i64) -> Option<i64> {
+    pub(super) fn offset(&mut self, topic: Uuid, index: i32, log_end: i64) -> Option<i64> {
         let Some(ends) = self.ends.get_mut(&topic) else {
             return (!self.is_unknown && !self.omitted.contains(&fingerprint(topic))).then_some(0);
         };
@@ -141,7 +141,7 @@ impl Start {
     }
 
     /// Writes `ID:OFFSET,?;ID:OFFSET;?FINGERPRINT`.
-    pub fn to_text(&self) -> String {
+    pub(crate) fn to_text(&self) -> String {
         let topics = self.ends.iter().map(|(id, ends)| {
             let ends = ends.iter().map(|end| end.map_or_else(|| UNKNOWN.to_owned(), |end| end.to_string()));
             format!("{}:{}", uuid_to_text(*id), Vec::from_iter(ends).join(","))
@@ -149,7 +149,7 @@ impl Start {
         Vec::from_iter(topics.chain(self.omitted.iter().map(|it| format!("{UNKNOWN}{it}")))).join(";")
     }
 
-    pub fn in_field(fields: &Fields, name: &str) -> HttpResult<Option<Start>> {
+    pub(crate) fn in_field(fields: &Fields, name: &str) -> HttpResult<Option<Start>> {
         fields.read(name, Start::parse, "the start that /control/start or /control/reset returned")
     }
 
@@ -177,7 +177,7 @@ fn fingerprint(id: Uuid) -> u32 {
     id.as_u128() as u32
 }
 
-pub fn partitions_of(topic: &TopicImage) -> Vec<Partition> {
+pub(crate) fn partitions_of(topic: &TopicImage) -> Vec<Partition> {
     topic.partitions.keys().map(|index| (Arc::clone(&topic.name), *index)).collect()
 }
 

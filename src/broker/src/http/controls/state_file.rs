@@ -22,7 +22,7 @@ const MAGIC: &[u8] = b"ottla-controls-1\n";
 const LENGTH_BYTES: usize = size_of::<u64>();
 const CRC_BYTES: usize = size_of::<u32>();
 
-pub fn path(node: &Node, name: &str) -> PathBuf {
+pub(super) fn path(node: &Node, name: &str) -> PathBuf {
     node.replicas.directories().metadata_dir().join(name)
 }
 
@@ -31,7 +31,7 @@ fn owner(node: &Node) -> String {
 }
 
 /// Writes a temporary file for [`publish`] to rename. A failed write removes the file.
-pub fn write(node: &Node, staged: &Path, image: &MetadataImage, sections: &[&[u8]]) -> io::Result<()> {
+pub(super) fn write(node: &Node, staged: &Path, image: &MetadataImage, sections: &[&[u8]]) -> io::Result<()> {
     let storage = node.replicas.storage();
     let owner = owner(node);
     let records = encode(image)?;
@@ -74,7 +74,7 @@ fn check_space(node: &Node, bytes: u64) -> io::Result<()> {
 }
 
 /// Renames the temporary file to `path`. After an error, the previous file is unchanged.
-pub fn publish(node: &Node, staged: &Path, path: &Path) -> io::Result<()> {
+pub(crate) fn publish(node: &Node, staged: &Path, path: &Path) -> io::Result<()> {
     let storage = node.replicas.storage();
     storage.rename(staged, path)?;
     if let Err(error) = storage.sync_dir(node.replicas.directories().metadata_dir()) {
@@ -88,7 +88,7 @@ pub fn publish(node: &Node, staged: &Path, path: &Path) -> io::Result<()> {
 }
 
 /// Reads the metadata and the sections that [`write`] has stored.
-pub fn read(node: &Node, path: &Path) -> io::Result<(MetadataImage, Vec<Bytes>)> {
+pub(super) fn read(node: &Node, path: &Path) -> io::Result<(MetadataImage, Vec<Bytes>)> {
     let bytes = Bytes::from(node.replicas.storage().read(path)?);
     let is_intact = |(body, crc): &(&[u8], &[u8; CRC_BYTES])| crc32c::crc32c(body) == u32::from_be_bytes(**crc);
     let (body, _) = bytes.split_last_chunk().filter(is_intact).ok_or_else(|| corrupt("it is incomplete or corrupt"))?;
@@ -100,7 +100,7 @@ pub fn read(node: &Node, path: &Path) -> io::Result<(MetadataImage, Vec<Bytes>)>
     Ok((decode(sections.next().unwrap_or_default())?, sections.collect()))
 }
 
-pub fn corrupt(why: impl ToString) -> io::Error {
+pub(super) fn corrupt(why: impl ToString) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.to_string())
 }
 

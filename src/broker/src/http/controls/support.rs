@@ -9,18 +9,18 @@ use ottla_server::node::Node;
 use std::time::Duration;
 
 /// How long a control waits for the controller, a coordinator or followers.
-pub const TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Sends a request to the controller, and waits until this node has applied the result. `what` prefixes an error
 /// message.
-pub async fn ask_controller(node: &Node, what: &str, request: Request) -> HttpResult<Response> {
+pub(crate) async fn ask_controller(node: &Node, what: &str, request: Request) -> HttpResult<Response> {
     let response = node.controller.request_and_apply(request, TIMEOUT.as_millis() as i32).await;
     response.map_err(|error| controller_failed(node, what, &error))
 }
 
 /// Maps the controller's error, and explains a timeout.
-pub fn controller_failed(node: &Node, what: &str, error: &ApiError) -> Rejection {
+pub(crate) fn controller_failed(node: &Node, what: &str, error: &ApiError) -> Rejection {
     match (error.error, node.controller.why_out_of_reach()) {
         (KafkaError::RequestTimedOut, Some(why)) => Rejection::unavailable(format!("{what}: {why}")),
         _ => rejected(what, error),
@@ -28,22 +28,22 @@ pub fn controller_failed(node: &Node, what: &str, error: &ApiError) -> Rejection
 }
 
 /// Formats a time as the node's log does.
-pub fn log_time(ms: i64) -> String {
+pub(super) fn log_time(ms: i64) -> String {
     ottla_base::clock::log_time(DateTime::from_timestamp_millis(ms).unwrap_or_default()).to_string()
 }
 
 /// Maps a Kafka error to status 503 if it is retriable, and to 409 otherwise.
-pub fn rejected(what: &str, ApiError { error, message }: &ApiError) -> Rejection {
+pub(super) fn rejected(what: &str, ApiError { error, message }: &ApiError) -> Rejection {
     let text = format!("{what}: {}{}", error.name(), message.as_ref().map(|it| format!(" ({it})")).unwrap_or_default());
     if error.is_retriable() { Rejection::unavailable(text) } else { Rejection::conflict(text) }
 }
 
-pub fn no_partition(topic: &str, index: i32, count: usize) -> Rejection {
+pub(crate) fn no_partition(topic: &str, index: i32, count: usize) -> Rejection {
     Rejection::missing(format!("{topic} has no partition {index}; it has 0 to {}", count - 1))
 }
 
 /// Polls `condition` until it holds. Returns false if `deadline` comes first.
-pub async fn wait_until(deadline: Instant, mut condition: impl FnMut() -> bool) -> bool {
+pub(crate) async fn wait_until(deadline: Instant, mut condition: impl FnMut() -> bool) -> bool {
     while !condition() {
         if Instant::now() >= deadline {
             return false;
@@ -54,7 +54,7 @@ pub async fn wait_until(deadline: Instant, mut condition: impl FnMut() -> bool) 
 }
 
 /// Repeats `attempt` after retriable errors, for at most [`TIMEOUT`].
-pub async fn retry<T, F: Future<Output = Result<T, KafkaError>>>(mut attempt: impl FnMut() -> F) -> F::Output {
+pub(super) async fn retry<T, F: Future<Output = Result<T, KafkaError>>>(mut attempt: impl FnMut() -> F) -> F::Output {
     let deadline = Instant::now() + TIMEOUT;
     let is_retriable = |error: KafkaError| error.is_retriable() || error == KafkaError::ConcurrentTransactions;
     loop {

@@ -22,7 +22,7 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Half of the limit on all controls, so that the control that would end a wait can still run.
-pub const WAITS_MAX: usize = 24;
+pub(crate) const WAITS_MAX: usize = 24;
 const TIMEOUT_MS_DEFAULT: i64 = 30_000;
 const TIMEOUT_MS_MAX: i64 = 600_000;
 /// How long the last check may run beyond the timeout. A timeout of 0 thus checks once.
@@ -59,7 +59,7 @@ enum Unmet {
     Failed(Rejection),
 }
 
-pub async fn wait(nodes: &Nodes, user: &User, waits: &Semaphore, body: Value) -> HttpResult {
+pub(super) async fn wait(nodes: &Nodes, user: &User, waits: &Semaphore, body: Value) -> HttpResult {
     let goal = Goal::parse(body)?;
     let _permit = admit(waits)?;
     tokio::select! {
@@ -70,11 +70,11 @@ pub async fn wait(nodes: &Nodes, user: &User, waits: &Semaphore, body: Value) ->
     }
 }
 
-pub fn admit(waits: &Semaphore) -> HttpResult<SemaphorePermit<'_>> {
+pub(super) fn admit(waits: &Semaphore) -> HttpResult<SemaphorePermit<'_>> {
     waits.try_acquire().map_err(|_| Rejection::unavailable(format!("{WAITS_MAX} waits are already in progress")))
 }
 
-pub fn timeout(fields: &Fields) -> HttpResult<Duration> {
+pub(super) fn timeout(fields: &Fields) -> HttpResult<Duration> {
     let timeout_ms = fields.number("timeout_ms", 0..=TIMEOUT_MS_MAX)?.unwrap_or(TIMEOUT_MS_DEFAULT);
     Ok(Duration::from_millis(timeout_ms.unsigned_abs()))
 }

@@ -7,18 +7,18 @@ use ottla_metadata::acl::Resource;
 use std::collections::HashMap;
 
 /// Remembers its decisions for one scrape, because a name appears in many series.
-pub struct Filter {
+pub(super) struct Filter {
     reader: Reader,
     topics: HashMap<String, bool>,
     groups: HashMap<String, bool>,
 }
 
 impl Filter {
-    pub fn new(reader: Reader) -> Filter {
+    pub(super) fn new(reader: Reader) -> Filter {
         Filter { reader, topics: HashMap::new(), groups: HashMap::new() }
     }
 
-    pub fn shows(&mut self, labels: &[(&str, String)]) -> bool {
+    pub(crate) fn shows(&mut self, labels: &[(&str, String)]) -> bool {
         matches!(self.reader, Reader::Unrestricted) || labels.iter().all(|(label, value)| self.allows(label, value))
     }
 

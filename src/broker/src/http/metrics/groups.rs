@@ -20,7 +20,7 @@ const STATES: [(GroupType, &[&str]); 4] = [
     (GroupType::Streams, &["Stable", "NotReady", "Assigning", "Reconciling", "Empty", "Dead"]),
 ];
 
-pub fn write(page: &mut Page<'_>, node: &Node) -> fmt::Result {
+pub(super) fn write(page: &mut Page<'_>, node: &Node) -> fmt::Result {
     for (prefix, topic, counts) in [
         (GROUPS, "__consumer_offsets", node.groups.counts()),
         (SHARE_STATES, "__share_group_state", node.share_coordinators.counts()),

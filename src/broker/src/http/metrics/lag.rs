@@ -33,7 +33,7 @@ struct Position {
     completed: i64,
 }
 
-pub fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
+pub(super) fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
     // Offsets are unknown while a coordinator loads.
     let Ok(groups) = node.groups.progress() else { return Ok(()) };
     let image = node.metadata.image_full();

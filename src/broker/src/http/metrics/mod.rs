@@ -28,7 +28,7 @@ use tokio::sync::Semaphore;
 const SCRAPES_MAX: usize = 4;
 
 #[derive(Debug)]
-pub struct Exporter {
+pub(crate) struct Exporter {
     node: Arc<Node>,
     process: process::Process,
     scrapes: Arc<Semaphore>,
@@ -36,13 +36,13 @@ pub struct Exporter {
 
 impl Exporter {
     /// Creates the exporter. `data` is the runtime whose load it reports.
-    pub fn new(node: &Arc<Node>, data: Handle, commit: &'static str) -> Exporter {
+    pub(crate) fn new(node: &Arc<Node>, data: Handle, commit: &'static str) -> Exporter {
         let process = process::Process::new(data, commit, node.clock.now());
         Exporter { node: Arc::clone(node), process, scrapes: Arc::new(Semaphore::new(SCRAPES_MAX)) }
     }
 
     /// Renders the metrics that `reader` may see. Returns `None` when the node stops.
-    pub async fn scrape(self: Arc<Self>, reader: Reader) -> Option<Bytes> {
+    pub(crate) async fn scrape(self: Arc<Self>, reader: Reader) -> Option<Bytes> {
         let permit = Arc::clone(&self.scrapes).acquire_owned().await.ok()?;
         // The task owns the permit, because it goes on if the connection is dropped.
         let rendering = tokio::task::spawn_blocking(move || {

@@ -3,42 +3,43 @@
 use super::filter::Filter;
 use crate::http::reader::Reader;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
-pub use prometheus_client::metrics::MetricType::{self, Counter, Gauge};
+pub(crate) use prometheus_client::metrics::MetricType;
+pub(crate) use prometheus_client::metrics::MetricType::{Counter, Gauge};
 use std::fmt;
 
 /// The labels and the value of one series.
-pub type Sample = (Vec<(&'static str, String)>, f64);
+pub(crate) type Sample = (Vec<(&'static str, String)>, f64);
 
 /// Takes metrics by Kafka's names, such as `kafka.server:ReplicaManager:LeaderCount`. That name gives the series' name by
 /// the JMX exporter's rules. Counters get `_total` in place of Kafka's `PerSec`.
 ///
 /// Every metric needs its `help`: a sentence that says what it measures. Kafka's name is appended to it.
-pub struct Page<'a> {
+pub(super) struct Page<'a> {
     encoder: DescriptorEncoder<'a>,
     filter: Filter,
     hidden: usize,
 }
 
 impl<'a> Page<'a> {
-    pub fn new(encoder: DescriptorEncoder<'a>, reader: &Reader) -> Page<'a> {
+    pub(super) fn new(encoder: DescriptorEncoder<'a>, reader: &Reader) -> Page<'a> {
         Page { encoder, filter: Filter::new(reader.clone()), hidden: 0 }
     }
 
     /// Reports what was hidden, so that an alert cannot lose its series unnoticed.
-    pub fn finish(mut self) -> fmt::Result {
+    pub(super) fn finish(mut self) -> fmt::Result {
         let help = "Series that this scrape omits, because its user may not describe their topic or group.";
         self.gauge("ottla_metrics_hidden_series", help, self.hidden as f64)
     }
 
-    pub fn gauge(&mut self, name: &str, help: &str, value: f64) -> fmt::Result {
+    pub(crate) fn gauge(&mut self, name: &str, help: &str, value: f64) -> fmt::Result {
         self.family(name, help, Gauge, &mut [(Vec::new(), value)].into_iter())
     }
 
-    pub fn counter(&mut self, name: &str, help: &str, value: f64) -> fmt::Result {
+    pub(crate) fn counter(&mut self, name: &str, help: &str, value: f64) -> fmt::Result {
         self.family(name, help, Counter, &mut [(Vec::new(), value)].into_iter())
     }
 
-    pub fn family(
+    pub(crate) fn family(
         &mut self,
         name: &str,
         help: &str,

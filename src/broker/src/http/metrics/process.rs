@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 const WINDOW_MS: u64 = 30_000;
 
 #[derive(Debug)]
-pub struct Process {
+pub(super) struct Process {
     data: Handle,
     commit: &'static str,
     start_ms: i64,
@@ -20,11 +20,11 @@ pub struct Process {
 }
 
 impl Process {
-    pub fn new(data: Handle, commit: &'static str, now: Now) -> Process {
+    pub(super) fn new(data: Handle, commit: &'static str, now: Now) -> Process {
         Process { data, commit, start_ms: now.wall_ms, readings: Mutex::new([(now.mono_ms, 0.0); 2]) }
     }
 
-    pub fn write(&self, page: &mut Page<'_>, now: Now) -> fmt::Result {
+    pub(super) fn write(&self, page: &mut Page<'_>, now: Now) -> fmt::Result {
         let build = vec![("commit", self.commit.to_owned()), ("version", env!("CARGO_PKG_VERSION").to_owned())];
         page.family(
             "ottla_build_info",

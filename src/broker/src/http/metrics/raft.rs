@@ -9,7 +9,7 @@ use ottla_server::node::Node;
 use ottla_server::quorum::raft_metrics::Role;
 use std::fmt;
 
-pub fn write(page: &mut Page<'_>, node: &Node) -> fmt::Result {
+pub(super) fn write(page: &mut Page<'_>, node: &Node) -> fmt::Result {
     let leader = node.controller.leader();
     let high_watermark = node.metadata.latest().last_offset() + 1;
     for (name, help, value) in [

@@ -24,7 +24,7 @@ use std::sync::Arc;
 const QUANTILES: [(&str, f64); 6] =
     [("0.50", 0.5), ("0.75", 0.75), ("0.95", 0.95), ("0.98", 0.98), ("0.99", 0.99), ("0.999", 0.999)];
 
-pub fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
+pub(super) fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
     let image = node.metadata.image_full();
     network(page, node)?;
     authentications(page, node)?;

@@ -8,7 +8,7 @@ use ottla_server::node::Node;
 use std::sync::Arc;
 
 #[derive(Debug)]
-pub struct Choice {
+pub(super) struct Choice {
     pub name: String,
     pub guard: Arc<Guard>,
     /// A later listener that is as strict, and may have other users or certificates.
@@ -17,7 +17,7 @@ pub struct Choice {
 
 /// Why the port rejects all requests.
 #[derive(Debug, thiserror::Error)]
-pub enum NoListener {
+pub(super) enum NoListener {
     #[error("A listener of this node rejects all connections, because its security settings cannot be applied")]
     Closed,
     #[error("The setting {REGISTRY_LISTENER} names none of this broker's listeners")]
@@ -26,7 +26,7 @@ pub enum NoListener {
 
 /// Returns the configured listener, or else the strictest client listener. Among equals it returns the first in the
 /// setting `listeners`.
-pub fn choose(node: &Node) -> Result<Choice, NoListener> {
+pub(super) fn choose(node: &Node) -> Result<Choice, NoListener> {
     let all = node.security.of_broker_in_order(&node.config);
     let configured = node.config.settings.get(REGISTRY_LISTENER).map(|setting| setting.value.trim());
     if let Some(configured) = configured.filter(|name| !name.is_empty()) {

@@ -32,7 +32,7 @@ use std::sync::Arc;
 
 pub const VARIABLE: &str = "OTTLA_SCHEMA_REGISTRY";
 /// Gives the compatibility level that applies while none is stored.
-pub const LEVEL_VARIABLE: &str = "OTTLA_SCHEMA_COMPATIBILITY";
+pub(crate) const LEVEL_VARIABLE: &str = "OTTLA_SCHEMA_COMPATIBILITY";
 
 /// Binds `PORT` on loopback, or `HOST:PORT`.
 pub fn bind(address: &str) -> Result<Bound, BindError> {

@@ -41,14 +41,14 @@ const SLOTS: usize = 16;
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 
 #[derive(Debug)]
-pub struct Peer {
+pub(super) struct Peer {
     pub address: SocketAddr,
     /// The user of the client certificate, or the reason why the certificate maps to none.
     pub certified: Option<Result<String, String>>,
 }
 
 /// Handles the requests at a port: a node, or the proxy that forwards to one.
-pub trait Service: Send + Sync + 'static {
+pub(super) trait Service: Send + Sync + 'static {
     type User: Send;
 
     /// Returns the TLS for a new connection, or an error if connections are refused now.
@@ -72,7 +72,7 @@ struct Port<S> {
 }
 
 /// Serves until dropped.
-pub async fn accept<S: Service>(acceptor: Acceptor, hosts: Hosts, strictness: Strictness, service: S) {
+pub(super) async fn accept<S: Service>(acceptor: Acceptor, hosts: Hosts, strictness: Strictness, service: S) {
     let response_slots = Arc::new(Semaphore::new(SLOTS));
     let port = Arc::new(Port { service, hosts, strictness, request_slots: Semaphore::new(SLOTS), response_slots });
     let serve = move |stream, connection| Arc::clone(&port).serve(stream, connection);
@@ -174,7 +174,7 @@ fn call_of(method: &Method, uri: &Uri) -> Call {
     Call { method: method.to_string(), ..Call::get(uri.path_and_query().map_or("/", |it| it.as_str()).to_owned()) }
 }
 
-pub fn rejected(rejection: Rejection) -> Error {
+pub(super) fn rejected(rejection: Rejection) -> Error {
     let code = match rejection.status {
         StatusCode::UNAUTHORIZED => Code::Unauthenticated,
         StatusCode::FORBIDDEN => Code::Forbidden,

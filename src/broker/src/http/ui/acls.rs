@@ -6,7 +6,7 @@ use ottla_metadata::acl::{Acl, Operation, Resource};
 use ottla_server::node::Node;
 use serde_json::{Value, json};
 
-pub fn list(node: &Node, user: &User, body: Value) -> HttpResult {
+pub(super) fn list(node: &Node, user: &User, body: Value) -> HttpResult {
     user.authorize(Operation::Describe, Resource::Cluster)?;
     let rows = Rows::parse(&Fields::parse(body, &Rows::FIELDS)?)?;
     let has_authorizer = node.security.authorization.is_some();

@@ -19,7 +19,7 @@ const COMPLETE_MIB: u32 = 256;
 const SMALL_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Need {
+pub(crate) enum Need {
     /// Truncated records, or one record that is written.
     List,
     /// Complete records.
@@ -27,27 +27,27 @@ pub enum Need {
 }
 
 #[derive(Debug)]
-pub struct Allowances {
+pub(crate) struct Allowances {
     /// One permit for each MiB.
     free: Arc<Semaphore>,
     total_mib: u32,
 }
 
 impl Allowances {
-    pub fn new(memory_bytes: Option<u64>) -> Allowances {
+    pub(crate) fn new(memory_bytes: Option<u64>) -> Allowances {
         let total_mib = ((memory_bytes.unwrap_or(u64::MAX) >> 20) / 4).clamp(TOTAL_MIB_MIN, TOTAL_MIB_MAX) as u32;
         Allowances { free: Arc::new(Semaphore::new(total_mib as usize)), total_mib }
     }
 
     /// `caller` is closed once nobody waits for the response.
-    pub fn lease(&self, caller: oneshot::Sender<()>) -> Lease<'_> {
+    pub(crate) fn lease(&self, caller: oneshot::Sender<()>) -> Lease<'_> {
         Lease { allowances: self, caller, permit: None }
     }
 }
 
 /// One query's access to the allowances.
 #[derive(Debug)]
-pub struct Lease<'a> {
+pub(crate) struct Lease<'a> {
     allowances: &'a Allowances,
     caller: oneshot::Sender<()>,
     permit: Option<OwnedSemaphorePermit>,
@@ -55,7 +55,7 @@ pub struct Lease<'a> {
 
 impl Lease<'_> {
     /// Waits for the query's allowance. Precondition: the user is authorized, and the query has none yet.
-    pub async fn take(&mut self, need: Need) -> HttpResult<Allowance> {
+    pub(crate) async fn take(&mut self, need: Need) -> HttpResult<Allowance> {
         let Allowances { free, total_mib } = self.allowances;
         let least_mib = if need == Need::Complete { COMPLETE_MIB } else { LIST_MIB_MIN };
         let mib = (total_mib / LISTS_MAX).clamp(least_mib.min(*total_mib), *total_mib);
@@ -67,44 +67,44 @@ impl Lease<'_> {
         self.check_caller().map(|()| Allowance { bytes: (mib as usize) << 20 })
     }
 
-    pub fn check_caller(&self) -> HttpResult<()> {
+    pub(crate) fn check_caller(&self) -> HttpResult<()> {
         if self.caller.is_closed() { Err(Rejection::unavailable("the connection was closed")) } else { Ok(()) }
     }
 
     /// Gives the allowance back, unless the `bytes` that the query still holds are many.
-    pub fn keep_for(&mut self, bytes: usize) {
+    pub(crate) fn keep_for(&mut self, bytes: usize) {
         self.permit.take_if(|_| bytes <= SMALL_BYTES);
     }
 
     /// Returns the body of the response. A large one keeps the allowance until it has been written.
-    pub fn into_body(mut self, text: String) -> Bytes {
+    pub(crate) fn into_body(mut self, text: String) -> Bytes {
         self.keep_for(text.len());
         http::with_slot(text, self.permit)
     }
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct Allowance {
+pub(crate) struct Allowance {
     bytes: usize,
 }
 
 impl Allowance {
     /// What the fetches of one round ask for together.
-    pub fn fetch_bytes(self) -> usize {
+    pub(crate) fn fetch_bytes(self) -> usize {
         self.bytes / 8
     }
 
     /// What their responses may have together. Each has its first batch, whatever it was asked for.
-    pub fn fetched_bytes_max(self) -> usize {
+    pub(crate) fn fetched_bytes_max(self) -> usize {
         self.bytes / 2
     }
 
-    pub fn schema_bytes_max(self) -> usize {
+    pub(crate) fn schema_bytes_max(self) -> usize {
         self.bytes / 8
     }
 
     /// The limit of a response, and of a field in it. Each is in memory as Base64 and decoded, as a value and as text.
-    pub fn shown_bytes_max(self) -> usize {
+    pub(crate) fn shown_bytes_max(self) -> usize {
         self.bytes / 16
     }
 }

@@ -14,13 +14,13 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 /// Limits the time that one batch takes. The rest of a larger batch makes its partition unavailable to the UI.
-pub const DECOMPRESSED_BYTES_MAX: usize = 64 << 20;
+pub(crate) const DECOMPRESSED_BYTES_MAX: usize = 64 << 20;
 
-pub type Readable<T> = Result<T, Unreadable>;
+pub(super) type Readable<T> = Result<T, Unreadable>;
 
 /// Why the records of a partition cannot be read.
 #[derive(Debug, thiserror::Error)]
-pub enum Unreadable {
+pub(super) enum Unreadable {
     #[error(transparent)]
     Batch(#[from] BatchError),
     #[error(transparent)]
@@ -35,7 +35,7 @@ pub enum Unreadable {
 
 /// What the records of a batch have in common.
 #[derive(Clone, Copy, Debug)]
-pub struct BatchInfo {
+pub(super) struct BatchInfo {
     /// The header, converted to the current record format.
     pub header: BatchHeader,
     pub transaction: Option<&'static str>,
@@ -43,7 +43,7 @@ pub struct BatchInfo {
 }
 
 #[derive(Debug)]
-pub struct Batch {
+pub(super) struct Batch {
     pub info: BatchInfo,
     /// The records as they are stored.
     payload: Bytes,
@@ -52,7 +52,7 @@ pub struct Batch {
 }
 
 /// A record, and where it is stored.
-pub struct Stored<'a> {
+pub(super) struct Stored<'a> {
     pub partition: i32,
     pub offset: i64,
     pub timestamp: i64,
@@ -70,7 +70,7 @@ impl<'a> Stored<'a> {
 
 impl Batch {
     /// Hands each record to `visit`, until that breaks.
-    pub fn for_each(
+    pub(super) fn for_each(
         &self,
         partition: i32,
         mut visit: impl FnMut(&Stored<'_>) -> Readable<ControlFlow<()>>,
@@ -110,7 +110,7 @@ impl Batch {
 
 /// A copy of a record, which outlives the stream of its batch.
 #[derive(Debug)]
-pub struct Copied {
+pub(crate) struct Copied {
     pub offset: i64,
     batch: BatchInfo,
     /// The record in Kafka's format, without its length.
@@ -119,15 +119,15 @@ pub struct Copied {
 
 impl Copied {
     /// Returns the memory that a copy of the record takes in a growing list.
-    pub fn bytes_for(stored: &Stored<'_>) -> usize {
+    pub(crate) fn bytes_for(stored: &Stored<'_>) -> usize {
         stored.record.size_in_bytes + 2 * size_of::<Copied>()
     }
 
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.body.capacity() + 2 * size_of::<Copied>()
     }
 
-    pub fn new(stored: &Stored<'_>) -> Copied {
+    pub(crate) fn new(stored: &Stored<'_>) -> Copied {
         let record = &stored.record;
         let mut body = BytesMut::with_capacity(record.size_in_bytes);
         body.put_u8(record.attributes as u8);
@@ -143,7 +143,7 @@ impl Copied {
         Copied { offset: stored.offset, batch: *stored.batch, body }
     }
 
-    pub fn stored(&self, partition: i32) -> Readable<Stored<'_>> {
+    pub(crate) fn stored(&self, partition: i32) -> Readable<Stored<'_>> {
         Ok(Stored::new(partition, &self.batch, RecordView::parse_body(&self.body, self.body.len())?))
     }
 }
@@ -154,7 +154,7 @@ fn put_field(out: &mut BytesMut, field: Option<&[u8]>) {
 }
 
 /// Returns the complete batches. `is_decided` says that the fetch began before the last stable offset.
-pub fn batches(data: &PartitionData, is_decided: bool) -> impl Iterator<Item = Readable<Batch>> {
+pub(super) fn batches(data: &PartitionData, is_decided: bool) -> impl Iterator<Item = Readable<Batch>> {
     let aborted = data.aborted_transactions.iter().flatten();
     let mut aborted: BTreeSet<_> = aborted.map(|it| (it.first_offset, it.producer_id.0)).collect();
     let mut aborting = BTreeSet::new();

@@ -30,7 +30,7 @@ struct Held<'a> {
 
 /// Returns the transactions, oldest first. `lags` are those that the user may see. One last entry without an id stands
 /// for all transactions that the user may not describe, or that no coordinator reports.
-pub async fn of_group(node: &Arc<Node>, user: &User, lags: &[&Lag]) -> Vec<Value> {
+pub(super) async fn of_group(node: &Arc<Node>, user: &User, lags: &[&Lag]) -> Vec<Value> {
     let behind = lags.iter().filter(|it| it.end.is_some() && it.lag != Some(0));
     let behind: BTreeMap<_, _> = behind.map(|it| (it.partition.clone(), *it)).collect();
     let mut stable = offsets::of_partitions(node, Vec::from_iter(behind.keys().cloned()), OffsetSpec::Stable).await;

@@ -24,7 +24,7 @@ use std::sync::Arc;
 
 const RANGES_MAX: usize = 8;
 
-pub fn describe_node(node: &Node, user: &User) -> Value {
+pub(crate) fn describe_node(node: &Node, user: &User) -> Value {
     let now = node.data_time();
     json!({
         "node_id": node.id,
@@ -42,7 +42,7 @@ pub fn describe_node(node: &Node, user: &User) -> Value {
     })
 }
 
-pub fn brokers(node: &Node, user: &User) -> Value {
+pub(super) fn brokers(node: &Node, user: &User) -> Value {
     let image = node.metadata.image_full();
     let mut counts = BTreeMap::<i32, (usize, usize)>::new();
     let known = image.topics().filter(|topic| may_describe(user, &topic.name));
@@ -92,7 +92,7 @@ fn corruption(node: &Node, user: &User) -> Value {
 }
 
 /// Returns a broker's settings as DescribeConfigs does: without the values of secrets.
-pub async fn settings(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
+pub(super) async fn settings(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     user.authorize(Operation::DescribeConfigs, Resource::Cluster)?;
     let id = Fields::parse(body, &["broker"])?.required_index("broker")?;
     if node.metadata.image().broker(id).is_none() {
@@ -119,7 +119,7 @@ pub async fn settings(node: &Arc<Node>, user: &User, body: Value) -> HttpResult 
     Ok(json!({ "configs": Vec::from_iter(shown) }))
 }
 
-pub fn requests(node: &Node, user: &User, body: Value) -> HttpResult {
+pub(super) fn requests(node: &Node, user: &User, body: Value) -> HttpResult {
     user.authorize(Operation::Describe, Resource::Cluster)?;
     let fields = Fields::parse(body, &["search", "limit", "errors_only"])?;
     let rows = Rows::parse(&fields)?;

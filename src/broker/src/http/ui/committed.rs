@@ -21,13 +21,13 @@ use std::ops::Range;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-pub const RECORDS_MAX: usize = 10_000;
+pub(crate) const RECORDS_MAX: usize = 10_000;
 /// The size of the records in a response: their bytes, and their decoded JSON.
 const BYTES_MAX: usize = 16 << 20;
 
 /// The matching records in one range of offsets for each partition.
 #[derive(Debug)]
-pub struct Committed<'a> {
+pub(crate) struct Committed<'a> {
     /// Each record as JSON text.
     pub records: Vec<String>,
     /// The reason, if a limit has left out matching records.
@@ -42,7 +42,7 @@ pub struct Committed<'a> {
 impl<'a> Committed<'a> {
     /// Fails with 503 if another attempt may succeed. Precondition: the user may read the topic, and no range ends
     /// after its partition's last stable offset.
-    pub async fn read(
+    pub(crate) async fn read(
         node: &Arc<Node>,
         allowances: &'a Allowances,
         topic: &TopicImage,
@@ -85,7 +85,7 @@ impl<'a> Committed<'a> {
         Ok(Committed { records, truncated, reached, skipped, lease })
     }
 
-    pub fn into_body(self) -> Bytes {
+    pub(crate) fn into_body(self) -> Bytes {
         let mut body = String::with_capacity(self.records.iter().map(|it| it.len() + 1).sum::<usize>() + 1024);
         body.push_str("{\"records\":[");
         for (at, record) in self.records.into_iter().enumerate() {

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Condition {
+pub(crate) enum Condition {
     /// The partition has no leader, so it serves nobody.
     Offline,
     /// The partition rejects writes with `acks=all`.
@@ -21,7 +21,7 @@ pub enum Condition {
 
 /// The number of partitions in each condition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Counts {
+pub(crate) struct Counts {
     offline: usize,
     below_min_isr: usize,
     under_replicated: usize,
@@ -43,7 +43,7 @@ impl FromIterator<Condition> for Counts {
 
 /// Determines partition conditions, limited to what one user is authorized to see.
 #[derive(Clone, Copy)]
-pub struct Conditions<'a> {
+pub(crate) struct Conditions<'a> {
     pub node: &'a Node,
     pub image: &'a MetadataImage,
     pub user: &'a User,
@@ -51,11 +51,11 @@ pub struct Conditions<'a> {
 
 impl<'a> Conditions<'a> {
     /// Returns the conditions of the partitions that have one.
-    pub fn of_topic(self, topic: &'a TopicImage) -> impl Iterator<Item = Condition> + 'a {
+    pub(crate) fn of_topic(self, topic: &'a TopicImage) -> impl Iterator<Item = Condition> + 'a {
         topic.partitions.values().filter_map(move |partition| self.of_partition(&topic.name, partition))
     }
 
-    pub fn of_partition(self, topic: &str, partition: &PartitionRegistration) -> Option<Condition> {
+    pub(crate) fn of_partition(self, topic: &str, partition: &PartitionRegistration) -> Option<Condition> {
         condition(partition, || self.min_isr(topic, partition.leader))
     }
 

@@ -25,14 +25,14 @@ const FILTER_BYTES_PER_BYTE: usize = 6;
 
 /// How much of a record is shown. A field is a key, a value, or the name or value of a header.
 #[derive(Clone, Copy, Debug)]
-pub struct Truncation {
+pub(super) struct Truncation {
     /// The limit of a field, and whether decoded JSON may be truncated to it.
     pub field: Extent,
     pub headers_max: usize,
 }
 
 #[derive(Debug)]
-pub struct Content {
+pub(super) struct Content {
     pub search: Option<Regex>,
     pub filter: Option<Filter>,
     /// For the test controls, this replaces the search, the filter and the UI's form of a record.
@@ -42,11 +42,11 @@ pub struct Content {
 }
 
 impl Content {
-    pub fn selects_all(&self) -> bool {
+    pub(crate) fn selects_all(&self) -> bool {
         self.search.is_none() && self.filter.is_none() && self.exact.is_none()
     }
 
-    pub fn selects(&mut self, stored: &Stored<'_>) -> Readable<bool> {
+    pub(super) fn selects(&mut self, stored: &Stored<'_>) -> Readable<bool> {
         if let Some(exact) = &mut self.exact {
             return exact.selects(&mut self.decoder, stored);
         } else if stored.batch.header.is_control() || self.selects_all() {
@@ -64,7 +64,7 @@ impl Content {
     }
 
     /// Returns the record as JSON for the UI, and its approximate memory use.
-    pub fn show(&mut self, stored: &Stored<'_>) -> Readable<(Value, usize)> {
+    pub(super) fn show(&mut self, stored: &Stored<'_>) -> Readable<(Value, usize)> {
         let Stored { batch, record, .. } = stored;
         let Truncation { field: extent, headers_max } = self.truncation;
         let bytes_max = extent.bytes_max();

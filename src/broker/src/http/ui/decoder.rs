@@ -14,7 +14,7 @@ use ottla_base::work_memory::{self, Denied, Reservation};
 use ottla_net::task::boxed;
 use ottla_net::time::Instant;
 use ottla_record::batch::RecordView;
-pub use ottla_record::schema_id::Side as Part;
+pub(super) use ottla_record::schema_id::Side as Part;
 use ottla_record::schema_id::{Framing, SchemaId};
 use ottla_registry::call::Reply;
 use ottla_registry::errors::Code;
@@ -37,7 +37,7 @@ const UNKNOWN_MAX: usize = 10_000;
 
 /// The result of decoding a key or value that carries a schema id.
 #[derive(Debug)]
-pub struct Decoded {
+pub(super) struct Decoded {
     /// The schema id, or null if it refers to several schemas.
     pub id: Value,
     pub context: Option<Value>,
@@ -47,7 +47,7 @@ pub struct Decoded {
 
 /// Why bytes that carry a known schema id cannot be decoded.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum DecodeError {
+pub(super) enum DecodeError {
     /// Several contexts have different schemas with this id. The text is the registry's.
     #[error("{0}")]
     AmbiguousId(String),
@@ -71,7 +71,7 @@ struct Schema {
 type Lookup = (String, oneshot::Sender<Option<Reply>>);
 
 #[derive(Debug)]
-pub struct Decoder {
+pub(super) struct Decoder {
     topic: Arc<str>,
     /// The channel for lookups, or `None` if there is no registry or it has failed to respond.
     registry: Option<mpsc::Sender<Lookup>>,
@@ -91,7 +91,7 @@ pub struct Decoder {
 
 impl Decoder {
     /// `known_bytes_max` limits the registry's responses that are kept.
-    pub fn start(node: &Arc<Node>, topic: &Arc<str>, known_bytes_max: usize) -> Decoder {
+    pub(super) fn start(node: &Arc<Node>, topic: &Arc<str>, known_bytes_max: usize) -> Decoder {
         let has_registry = node.metadata.image().topic(ottla_registry::TOPIC).is_some();
         let registry = has_registry.then(|| {
             let (registry, mut lookups) = mpsc::channel::<Lookup>(1);
@@ -118,12 +118,12 @@ impl Decoder {
     }
 
     /// Whether the record can be decoded without a lookup.
-    pub fn knows(&self, record: &RecordView<'_>) -> bool {
+    pub(super) fn knows(&self, record: &RecordView<'_>) -> bool {
         Part::BOTH.iter().filter_map(|part| self.route(record, *part)).all(|(route, _)| self.known.contains_key(&route))
     }
 
     /// Notes the record's schemas for [`Decoder::look_up`], after which the first such record is known.
-    pub fn want(&mut self, record: &RecordView<'_>) {
+    pub(crate) fn want(&mut self, record: &RecordView<'_>) {
         let is_first = self.wanted.is_empty();
         for part in Part::BOTH {
             let Some((route, _)) = self.route(record, part) else { continue };
@@ -135,7 +135,7 @@ impl Decoder {
     }
 
     /// Looks up the wanted schemas, and returns whether there were any. Precondition: the caller holds no reservation.
-    pub fn look_up(&mut self, deadline: Instant) -> bool {
+    pub(super) fn look_up(&mut self, deadline: Instant) -> bool {
         let wanted = std::mem::take(&mut self.wanted);
         if wanted.is_empty() {
             return false;
@@ -165,13 +165,13 @@ impl Decoder {
     }
 
     /// Drops the parsed schemas, and with them all reservations.
-    pub fn release(&mut self) {
+    pub(super) fn release(&mut self) {
         self.parsed.clear();
         self.parsed_text_bytes = 0;
     }
 
     /// Decodes a key or value with its schema. Returns `None` if neither its prefix nor a header has a known schema id.
-    pub fn decode(&mut self, record: &RecordView<'_>, part: Part, extent: Extent) -> Option<Decoded> {
+    pub(super) fn decode(&mut self, record: &RecordView<'_>, part: Part, extent: Extent) -> Option<Decoded> {
         let (id, context, text) =
             self.with_schema(record, part, |parsed, payload| parsed.decode_to(payload, extent))?;
         // Treat eight undecodable bytes as a long. Every long below 2^56 starts with a zero byte, as the wire format
@@ -181,7 +181,7 @@ impl Decoder {
     }
 
     /// Returns the JSON once for each spelling of its field names. Protobuf has two: `orderId` and `order_id`.
-    pub fn spellings(&mut self, record: &RecordView<'_>, part: Part) -> Option<Vec<DecodedText>> {
+    pub(super) fn spellings(&mut self, record: &RecordView<'_>, part: Part) -> Option<Vec<DecodedText>> {
         let (.., texts) = self.with_schema(record, part, |parsed, payload| {
             let first = parsed.decode_to(payload, Extent::ALL)?;
             let second = parsed.decode_to_field_names(payload).filter(|second| second.text != first.text);
@@ -296,7 +296,7 @@ fn schema_of(reply: &Reply) -> Result<Schema, DecodeError> {
 
 /// Interprets bytes that are not text as the output of one of Java's number serializers, and returns the type and the
 /// digits. `header` is the header's name, or empty for a key or value.
-pub fn number(bytes: &[u8], header: &[u8]) -> Option<(&'static str, String)> {
+pub(super) fn number(bytes: &[u8], header: &[u8]) -> Option<(&'static str, String)> {
     let is_plain = |letter: char| !letter.is_control() || "\t\n\r".contains(letter);
     if bytes.len() > 8 || str::from_utf8(bytes).is_ok_and(|text| text.chars().all(is_plain)) {
         return None;

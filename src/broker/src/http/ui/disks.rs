@@ -24,14 +24,14 @@ const LARGEST_MAX: usize = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Fault {
+pub(super) enum Fault {
     Offline,
     Hung,
     Full,
 }
 
 /// Describes the directories of one broker, or of all. A broker that is down or fails has an error instead.
-pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
+pub(super) async fn list(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     user.authorize(Operation::Describe, Resource::Cluster)?;
     let only = Fields::parse(body, &["broker"])?.index("broker")?;
     let image = node.metadata.image_full();
@@ -80,7 +80,7 @@ fn directory(user: &User, directory: &DescribeLogDirsResult, fault: Option<Fault
 
 /// Asks another broker for the paths of its offline directories. The metadata has neither paths nor the directories
 /// that hold no replica. Returns `None` if the broker does not say.
-pub async fn offline_paths(node: &Arc<Node>, broker: i32) -> Option<Vec<String>> {
+pub(crate) async fn offline_paths(node: &Arc<Node>, broker: i32) -> Option<Vec<String>> {
     // Version 3 has no sizes of volumes, so the broker need not wait for a disk.
     let response = ask(node, broker, &DescribeLogDirsRequest { topics: Some(Vec::new()) }, 3).await.ok()?;
     let offline = response.results.iter().filter(|it| it.error_code == KafkaError::KafkaStorageError.code());
@@ -90,7 +90,7 @@ pub async fn offline_paths(node: &Arc<Node>, broker: i32) -> Option<Vec<String>>
 /// Returns the faults that are known without asking a disk, as `{broker, fault, paths}`: all of this node's, and the
 /// offline directories of other brokers. `reported` has the results of [`offline_paths`]. For a broker that is missing
 /// there, the metadata shows offline directories that hold replicas, without their paths.
-pub fn faults(node: &Node, image: &MetadataImage, reported: &BTreeMap<i32, Vec<String>>) -> Vec<Value> {
+pub(super) fn faults(node: &Node, image: &MetadataImage, reported: &BTreeMap<i32, Vec<String>>) -> Vec<Value> {
     let mut faults = BTreeMap::<(i32, Fault), Vec<String>>::new();
     let directories = node.replicas.directories();
     for (at, fault) in directories.indexes().filter_map(|at| Some((at, own_fault(node, at)?))) {

@@ -18,14 +18,14 @@ const NOTED_KEY_CHARS_MAX: usize = 100;
 
 /// What a record must have to be selected.
 #[derive(Clone, Debug)]
-pub struct Selector {
+pub(crate) struct Selector {
     pub key: Option<Key>,
     pub headers: Vec<(String, Option<Vec<u8>>)>,
 }
 
 /// A key matches if it has the bytes of `given` or `encoded`, or if its JSON is in `jsons`.
 #[derive(Clone, Debug)]
-pub struct Key {
+pub(crate) struct Key {
     pub given: Vec<u8>,
     /// The key as the topic's schema encodes it.
     pub encoded: Option<Vec<u8>>,
@@ -35,7 +35,7 @@ pub struct Key {
 
 /// The records that were read, but not selected.
 #[derive(Clone, Debug, Default)]
-pub struct Skipped {
+pub(crate) struct Skipped {
     pub aborted: usize,
     pub unmatched: usize,
     /// The key of the last record whose key did not match, as JSON.
@@ -43,14 +43,14 @@ pub struct Skipped {
 }
 
 #[derive(Debug)]
-pub struct Exact {
+pub(super) struct Exact {
     pub selector: Arc<Selector>,
     pub skipped: Skipped,
 }
 
 impl Exact {
     /// Precondition: the record is before the last stable offset.
-    pub fn selects(&mut self, decoder: &mut Decoder, stored: &Stored<'_>) -> Readable<bool> {
+    pub(super) fn selects(&mut self, decoder: &mut Decoder, stored: &Stored<'_>) -> Readable<bool> {
         if stored.batch.header.is_control() {
             return Ok(false);
         } else if stored.batch.transaction == Some("aborted") {
@@ -97,7 +97,7 @@ impl Exact {
 /// Returns `[size, text]`, and its approximate memory use. The size is that of the record's bytes and decoded JSON. The
 /// text is the record as JSON, which takes far less memory than a tree of values. It is `null` if building it would
 /// take more than `bytes_max`.
-pub fn show(decoder: &mut Decoder, stored: &Stored<'_>, bytes_max: usize) -> Readable<(Value, usize)> {
+pub(super) fn show(decoder: &mut Decoder, stored: &Stored<'_>, bytes_max: usize) -> Readable<(Value, usize)> {
     let record = &stored.record;
     let mut size = record.size_in_bytes;
     if size + OVERHEAD_BYTES * (3 + 2 * record.headers().count()) > bytes_max {
@@ -148,7 +148,7 @@ fn field(bytes: &[u8], decoded: Option<Decoded>) -> Value {
 
 /// Returns the bytes if they are a JSON object or array. Other JSON is left as text, because the key `123` is far more
 /// often a string than a number.
-pub fn document(bytes: &[u8]) -> Option<&str> {
+pub(crate) fn document(bytes: &[u8]) -> Option<&str> {
     let text = str::from_utf8(bytes).ok().filter(|text| text.trim_start().starts_with(['{', '[']))?;
     serde_json::from_str::<IgnoredAny>(text).is_ok().then_some(text)
 }

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 
 /// What a list of groups or transactions is missing.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Missing {
+pub(crate) struct Missing {
     /// The brokers that did not respond, or that are still loading their coordinators.
     pub unreached: Vec<i32>,
     /// Whether a partition of the coordinators' topic is unavailable, so that its entries could not be listed.
@@ -25,14 +25,14 @@ pub struct Missing {
 impl Missing {
     /// Checks for unavailable coordinators. `topic` holds their state, and the array has the numbers of its partitions
     /// that are loading, active and failed on this node.
-    pub fn of_coordinators(image: &MetadataImage, topic: &str, [_, _, failed]: [usize; 3]) -> Missing {
+    pub(crate) fn of_coordinators(image: &MetadataImage, topic: &str, [_, _, failed]: [usize; 3]) -> Missing {
         let is_offline = image.topic(topic).is_some_and(|topic| topic.partitions.values().any(|it| !it.has_leader()));
         Missing { no_coordinator: is_offline || failed > 0, ..Missing::default() }
     }
 }
 
 /// Runs the jobs concurrently, and returns their results by broker.
-pub async fn join<T, F>(jobs: impl IntoIterator<Item = (i32, F)>) -> BTreeMap<i32, T>
+pub(super) async fn join<T, F>(jobs: impl IntoIterator<Item = (i32, F)>) -> BTreeMap<i32, T>
 where
     T: Send + 'static,
     F: Future<Output = T> + Send + 'static,
@@ -50,7 +50,7 @@ where
 }
 
 /// Sends the same request to each broker.
-pub async fn ask_all<R>(
+pub(super) async fn ask_all<R>(
     node: &Arc<Node>,
     brokers: Vec<i32>,
     request: R,

@@ -18,7 +18,7 @@ const FILES: &[(&str, &str)] = embed! {
     "activity.js" "clipboard.js" "dismissed.js" "missing.js" "protobuf.js" "rebalances.js"
 };
 
-pub fn file(path: &str) -> Option<Response> {
+pub(crate) fn file(path: &str) -> Option<Response> {
     let name = path.strip_prefix('/').map(|name| if name.is_empty() { "index.html" } else { name })?;
     let (_, text) = FILES.iter().find(|(known, _)| *known == name)?;
     let kind = match name.rsplit('.').next()? {

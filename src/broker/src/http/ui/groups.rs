@@ -56,7 +56,7 @@ fn row(group: &Group, sum: Sum, members: Option<usize>) -> Value {
     })
 }
 
-pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
+pub(super) async fn list(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     let rows = Rows::parse(&Fields::parse(body, &Rows::FIELDS)?)?;
     let (mut all, missing) = describable(node, user).await;
     all.retain(|group| rows.matches(&group.name));
@@ -76,7 +76,7 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
 }
 
 /// Lists the groups that read a topic or have an offset in it, with their members and their lag in that topic.
-pub async fn of_topic(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
+pub(super) async fn of_topic(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     let topic = topics::find(node, user, &Fields::parse(body, &["topic"])?, Operation::Describe)?;
     let (all, missing) = describable(node, user).await;
     let group_lags = lag::of_groups(node, &all).await;
@@ -92,7 +92,7 @@ pub async fn of_topic(node: &Arc<Node>, user: &User, body: Value) -> HttpResult 
     Ok(json!({ "groups": Vec::from_iter(shown), "missing": Missing { unread, ..missing } }))
 }
 
-pub async fn describe(node: &Arc<Node>, user: &User, body: Value, history: &Mutex<History>) -> HttpResult {
+pub(super) async fn describe(node: &Arc<Node>, user: &User, body: Value, history: &Mutex<History>) -> HttpResult {
     let group = find(node, user, &Fields::parse(body, &["group"])?).await?;
     let group_lags = lag::of_groups(node, std::slice::from_ref(&group)).await;
     let group_lag = group_lags.get(&group.name).ok_or_else(|| unavailable(KafkaError::CoordinatorNotAvailable))?;
@@ -120,7 +120,7 @@ pub async fn describe(node: &Arc<Node>, user: &User, body: Value, history: &Mute
 }
 
 /// Returns a group's rebalance history. It names members, so it requires the same permissions as the member list.
-pub async fn rebalances(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
+pub(super) async fn rebalances(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     let group = find(node, user, &Fields::parse(body, &["group"])?).await?;
     let members = members::of_groups(node, std::slice::from_ref(&group)).await.remove(&group.name);
     let members = members.ok_or_else(|| unavailable(KafkaError::CoordinatorNotAvailable))?;
@@ -129,7 +129,7 @@ pub async fn rebalances(node: &Arc<Node>, user: &User, body: Value) -> HttpResul
 }
 
 /// Authorizes Describe on the group that `fields` name, and asks its coordinator for it.
-pub async fn find(node: &Arc<Node>, user: &User, fields: &Fields) -> HttpResult<Group> {
+pub(super) async fn find(node: &Arc<Node>, user: &User, fields: &Fields) -> HttpResult<Group> {
     let name = fields.required_name("group")?;
     user.authorize(Operation::Describe, Resource::Group(name))?;
     let missing = || Rejection::missing(format!("there is no group {name:?}"));

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub async fn describe(node: &Arc<Node>, user: &User) -> Value {
+pub(super) async fn describe(node: &Arc<Node>, user: &User) -> Value {
     let sees_disks = user.may(Operation::Describe, Resource::Cluster);
     // Contact each broker directly. Without a controller, a dead broker is not fenced and looks alive in the metadata.
     let peers = alive_brokers(node).into_iter().filter(|id| *id != node.id);

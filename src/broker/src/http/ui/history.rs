@@ -23,7 +23,7 @@ const UNKNOWN: i64 = -1;
 const PARTIAL: i64 = -2;
 
 #[derive(Debug, Default)]
-pub struct History {
+pub(super) struct History {
     times: VecDeque<i64>,
     /// The lags by group and topic. The last value of each series belongs to the last time.
     series: BTreeMap<String, BTreeMap<Arc<str>, VecDeque<i64>>>,
@@ -32,7 +32,7 @@ pub struct History {
 }
 
 /// Samples the lags until it is dropped.
-pub async fn sample(node: &Arc<Node>, history: &Mutex<History>) {
+pub(super) async fn sample(node: &Arc<Node>, history: &Mutex<History>) {
     loop {
         time::sleep(INTERVAL).await;
         if node.serves.load(Ordering::Acquire) {
@@ -87,12 +87,12 @@ impl History {
     }
 
     /// Whether a limit keeps the group's lag in this topic out of the history.
-    pub fn omits(&self, group: &str, topic: &str) -> bool {
+    pub(crate) fn omits(&self, group: &str, topic: &str) -> bool {
         self.is_truncated && self.series.get(group).is_none_or(|topics| !topics.contains_key(topic))
     }
 
     /// Returns the time, the lag in the visible topics and whether that is partial, oldest first.
-    pub fn of_group(&self, group: &str, is_visible: impl Fn(&str) -> bool) -> Vec<(i64, i64, bool)> {
+    pub(super) fn of_group(&self, group: &str, is_visible: impl Fn(&str) -> bool) -> Vec<(i64, i64, bool)> {
         let topics = self.series.get(group).into_iter().flatten();
         let series: Vec<_> = topics.filter(|(topic, _)| is_visible(topic)).map(|(_, values)| values).collect();
         let sample = |(at, time): (usize, &i64)| {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 #[derive(Clone, Debug, Default)]
-pub struct Lag {
+pub(super) struct Lag {
     pub partition: Partition,
     pub committed: Option<i64>,
     /// The log start offset. It is looked up only if there is no committed offset.
@@ -20,7 +20,7 @@ pub struct Lag {
 }
 
 #[derive(Debug)]
-pub struct GroupLag {
+pub(crate) struct GroupLag {
     pub members: Members,
     /// The lags, sorted by topic and partition.
     pub lags: Vec<Lag>,
@@ -28,12 +28,12 @@ pub struct GroupLag {
 
 /// The sum of the lags that are known.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Sum {
+pub(super) struct Sum {
     pub known: Option<i64>,
     pub is_partial: bool,
 }
 
-pub fn sum<'a>(lags: impl IntoIterator<Item = &'a Lag>) -> Sum {
+pub(super) fn sum<'a>(lags: impl IntoIterator<Item = &'a Lag>) -> Sum {
     lags.into_iter().fold(Sum::default(), |sum, it| match it.lag {
         Some(lag) => Sum { known: Some(sum.known.unwrap_or(0).saturating_add(lag)), ..sum },
         None => Sum { is_partial: true, ..sum },
@@ -41,7 +41,7 @@ pub fn sum<'a>(lags: impl IntoIterator<Item = &'a Lag>) -> Sum {
 }
 
 /// Returns the present lags by group name. A group whose coordinator does not respond is left out.
-pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, GroupLag> {
+pub(crate) async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, GroupLag> {
     let (mut positions, members) = tokio::join!(offsets::of_groups(node, groups), members::of_groups(node, groups));
     let image = node.metadata.image_full();
     let mut found = BTreeMap::new();

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 #[derive(Debug)]
-pub struct Member {
+pub(super) struct Member {
     pub id: String,
     pub client_id: String,
     pub host: String,
@@ -21,20 +21,20 @@ pub struct Member {
 }
 
 impl Member {
-    pub fn reads(&self, topic: &str) -> bool {
+    pub(super) fn reads(&self, topic: &str) -> bool {
         self.assignment.iter().any(|(name, partitions)| &**name == topic && !partitions.is_empty())
     }
 }
 
 #[derive(Debug, Default)]
-pub struct Members {
+pub(crate) struct Members {
     pub all: Vec<Member>,
     /// Kafka describes the group only to a user who may describe all these topics.
     pub topics_to_authorize: Vec<Arc<str>>,
 }
 
 /// Returns the members by group name. A group whose coordinator does not respond is left out.
-pub async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, Members> {
+pub(crate) async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, Members> {
     let mut found = BTreeMap::new();
     let mut classic = BTreeMap::<i32, DescribeGroupsRequest>::new();
     let mut consumer = BTreeMap::<i32, ConsumerGroupDescribeRequest>::new();

@@ -50,16 +50,17 @@ use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-pub use files::file;
+pub(super) use files::file;
 
 // The test controls read records with the same code.
-pub use allowance::Allowances;
-pub use committed::{Committed, RECORDS_MAX};
-pub use exact::{Key, Selector, Skipped, document};
-pub use transactions::{describe as describe_transactions, ids as transaction_ids};
+pub(super) use allowance::Allowances;
+pub(crate) use committed::{Committed, RECORDS_MAX};
+pub(super) use exact::{Key, Selector, Skipped};
+pub(crate) use exact::document;
+pub(crate) use transactions::{describe as describe_transactions, ids as transaction_ids};
 
 #[derive(Debug)]
-pub struct Ui {
+pub(crate) struct Ui {
     node: Arc<Node>,
     history: Mutex<history::History>,
     allowances: Allowances,
@@ -67,7 +68,7 @@ pub struct Ui {
 
 impl Ui {
     /// Creates the UI's state, and starts sampling the lag of groups.
-    pub fn start(node: &Arc<Node>, data: &Handle) -> Arc<Ui> {
+    pub(crate) fn start(node: &Arc<Node>, data: &Handle) -> Arc<Ui> {
         let allowances = Allowances::new(node.config.memory_plan().available_bytes());
         let ui = Arc::new(Ui { node: Arc::clone(node), history: Mutex::default(), allowances });
         let sampler = Arc::clone(&ui);
@@ -78,7 +79,7 @@ impl Ui {
     }
 
     /// Returns the body of the response. Reading records stops once `caller` is closed.
-    pub async fn respond(
+    pub(crate) async fn respond(
         &self,
         user: &User,
         query: &str,

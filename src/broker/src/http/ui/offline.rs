@@ -14,19 +14,19 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 #[derive(Clone, Copy)]
-pub struct OfflineReplicas<'a> {
+pub(crate) struct OfflineReplicas<'a> {
     node: &'a Node,
     image: &'a MetadataImage,
     has_own: bool,
 }
 
 impl<'a> OfflineReplicas<'a> {
-    pub fn new(node: &'a Node, image: &'a MetadataImage) -> OfflineReplicas<'a> {
+    pub(crate) fn new(node: &'a Node, image: &'a MetadataImage) -> OfflineReplicas<'a> {
         OfflineReplicas { node, image, has_own: node.replicas.failed_count() > 0 }
     }
 
     /// Returns the brokers whose replica of this partition is offline.
-    pub fn of_partition(self, topic: &TopicImage, index: i32, partition: &PartitionRegistration) -> Vec<i32> {
+    pub(crate) fn of_partition(self, topic: &TopicImage, index: i32, partition: &PartitionRegistration) -> Vec<i32> {
         let OfflineReplicas { node, image, has_own } = self;
         // The controller removes an offline replica from the ISR, so a healthy cluster needs no lookups.
         if !has_own && partition.has_leader() && partition.isr.len() >= partition.replicas.len() {
@@ -51,12 +51,12 @@ impl<'a> OfflineReplicas<'a> {
         by_broker
     }
 
-    pub fn count_in(self, topic: &TopicImage) -> usize {
+    pub(crate) fn count_in(self, topic: &TopicImage) -> usize {
         self.of_topic(topic).values().map(Vec::len).sum()
     }
 
     /// Returns `[{broker, count}]` for the topics that the user may describe.
-    pub fn counts(self, user: &User) -> Value {
+    pub(crate) fn counts(self, user: &User) -> Value {
         let mut counts = BTreeMap::<i32, usize>::new();
         for ((broker, _), partitions) in self.visible(user) {
             *counts.entry(broker).or_default() += partitions.len();
@@ -65,7 +65,7 @@ impl<'a> OfflineReplicas<'a> {
     }
 
     /// Returns a row for each broker and topic that the user may describe, and the number of such rows.
-    pub fn list(self, user: &User) -> Value {
+    pub(crate) fn list(self, user: &User) -> Value {
         let all = self.visible(user);
         let rows = all.iter().take(ROWS_MAX as usize).map(|((broker, name), partitions)| {
             let leader = |index: i32| Some(self.image.topic(name)?.partition(index)?.leader);

@@ -91,7 +91,7 @@ fn parse_search(text: &str) -> HttpResult<Regex> {
 }
 
 /// Returns what a query shows of records when it has neither a search nor a filter.
-pub fn content(node: &Arc<Node>, topic: &TopicImage, need: Need, allowance: Allowance) -> Content {
+pub(super) fn content(node: &Arc<Node>, topic: &TopicImage, need: Need, allowance: Allowance) -> Content {
     let field = Extent::Complete(COMPLETE_FIELD_BYTES_MAX.min(allowance.shown_bytes_max()));
     let truncation =
         if need == Need::Complete { Truncation { field, headers_max: COMPLETE_HEADERS_MAX } } else { IN_LIST };
@@ -107,11 +107,11 @@ async fn admit(node: &Node, lease: &mut Lease<'_>, need: Need) -> HttpResult<(Al
     Ok((allowance, time.saturating_sub(Instant::now().duration_since(arrived)).max(time / READING_TIME_DIVISOR)))
 }
 
-pub fn failure(topic: &TopicImage, scan: &Scan) -> Option<String> {
+pub(super) fn failure(topic: &TopicImage, scan: &Scan) -> Option<String> {
     scan.failure.as_ref().map(|(index, why)| format!("{}-{index} cannot be read: {why}", topic.name))
 }
 
-pub async fn list(node: &Arc<Node>, user: &User, body: Value, lease: &mut Lease<'_>) -> HttpResult {
+pub(super) async fn list(node: &Arc<Node>, user: &User, body: Value, lease: &mut Lease<'_>) -> HttpResult {
     let fields = Fields::parse(body, &["topic", "partition", "from", "until", "search", "filter", "limit", "whole"])?;
     let topic = topics::find(node, user, &fields, Operation::Read)?;
     let allowed = r#""earliest", "latest", {"offset":N}, {"time":MS}, {"cursor":{…}} or {"before":{…}}"#;
@@ -162,7 +162,7 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value, lease: &mut Lease<
     Ok(page)
 }
 
-pub async fn one(node: &Arc<Node>, user: &User, body: Value, lease: &mut Lease<'_>) -> HttpResult {
+pub(super) async fn one(node: &Arc<Node>, user: &User, body: Value, lease: &mut Lease<'_>) -> HttpResult {
     let fields = Fields::parse(body, &["topic", "partition", "offset"])?;
     let topic = topics::find(node, user, &fields, Operation::Read)?;
     let index = fields.required_index("partition")?;
@@ -217,7 +217,7 @@ async fn cursors(
     cursors.collect()
 }
 
-pub async fn read(
+pub(super) async fn read(
     node: &Arc<Node>,
     topic: &TopicImage,
     mut scan: Scan,

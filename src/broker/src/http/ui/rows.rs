@@ -5,9 +5,9 @@ use ottla_metadata::acl::{Operation, Resource};
 use serde_json::{Value, json};
 use std::cmp::Ordering;
 
-pub const ROWS_MAX: i64 = 500;
+pub(crate) const ROWS_MAX: i64 = 500;
 
-pub struct Rows {
+pub(crate) struct Rows {
     search: String,
     /// The field to sort by, prefixed with `-` for descending order. If empty, rows are sorted by name.
     sort: String,
@@ -16,9 +16,9 @@ pub struct Rows {
 }
 
 impl Rows {
-    pub const FIELDS: [&str; 4] = ["search", "sort", "skip", "limit"];
+    pub(crate) const FIELDS: [&str; 4] = ["search", "sort", "skip", "limit"];
 
-    pub fn parse(fields: &Fields) -> HttpResult<Rows> {
+    pub(crate) fn parse(fields: &Fields) -> HttpResult<Rows> {
         Ok(Rows {
             search: fields.name("search")?.unwrap_or_default().to_lowercase(),
             sort: fields.name("sort")?.unwrap_or_default().to_owned(),
@@ -27,18 +27,18 @@ impl Rows {
         })
     }
 
-    pub fn matches(&self, name: &str) -> bool {
+    pub(crate) fn matches(&self, name: &str) -> bool {
         self.search.is_empty() || name.to_lowercase().contains(&self.search)
     }
 
     /// Returns the items that must be described for [`Rows::page`]. Sorting by a field requires all of them.
-    pub fn needed<'a, T>(&self, all: &'a [T]) -> &'a [T] {
+    pub(crate) fn needed<'a, T>(&self, all: &'a [T]) -> &'a [T] {
         let rest = all.get(self.skip..).unwrap_or_default();
         if self.sort.is_empty() { &rest[..rest.len().min(self.limit)] } else { all }
     }
 
     /// Returns the rows of the page. Those without the field come last in either direction.
-    pub fn page(&self, described: impl IntoIterator<Item = Value>) -> Vec<Value> {
+    pub(crate) fn page(&self, described: impl IntoIterator<Item = Value>) -> Vec<Value> {
         let mut rows = Vec::from_iter(described);
         if self.sort.is_empty() {
             return rows;
@@ -59,12 +59,12 @@ fn compare(a: &Value, b: &Value) -> Ordering {
     (count(a), a.as_str()).cmp(&(count(b), b.as_str()))
 }
 
-pub fn may_describe(user: &User, topic: &str) -> bool {
+pub(crate) fn may_describe(user: &User, topic: &str) -> bool {
     user.may(Operation::Describe, Resource::Topic(topic))
 }
 
 /// Returns `[{topic, partitions}]` for the topics that the user may describe.
-pub fn visible_partitions<'a>(user: &User, topics: impl Iterator<Item = (&'a str, &'a [i32])>) -> Value {
+pub(crate) fn visible_partitions<'a>(user: &User, topics: impl Iterator<Item = (&'a str, &'a [i32])>) -> Value {
     let visible = topics.filter(|(topic, _)| may_describe(user, topic));
     visible.map(|(topic, partitions)| json!({ "topic": topic, "partitions": partitions })).collect()
 }

@@ -32,7 +32,7 @@ const WINDOW_BYTES: usize = 256 << 10;
 const LOOKAHEAD_RECORDS: usize = 1000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Direction {
+pub(super) enum Direction {
     Newer,
     Older,
 }
@@ -49,7 +49,7 @@ impl Direction {
 
 /// A query's position in one partition.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Cursor {
+pub(super) struct Cursor {
     /// The cursor is between this offset and the one before it.
     pub at: i64,
     pub start: i64,
@@ -69,12 +69,12 @@ pub struct Cursor {
 }
 
 impl Cursor {
-    pub fn new(at: i64, start: i64, stable: i64, end: i64) -> Cursor {
+    pub(super) fn new(at: i64, start: i64, stable: i64, end: i64) -> Cursor {
         Cursor { at: at.clamp(start, end), start, stable, end, ..Cursor::default() }
     }
 
     /// Returns how many offsets lie beyond the cursor.
-    pub fn left(&self, direction: Direction) -> i64 {
+    pub(super) fn left(&self, direction: Direction) -> i64 {
         match direction {
             Direction::Newer => self.end - self.at,
             Direction::Older => self.at - self.start,
@@ -83,7 +83,7 @@ impl Cursor {
 
     /// Returns the offset of the next fetch. Only a `read_committed` fetch reports aborted transactions, and it ends at
     /// the last stable offset, so a window never spans that offset.
-    pub fn fetch_offset(&self, direction: Direction) -> i64 {
+    pub(super) fn fetch_offset(&self, direction: Direction) -> i64 {
         let lowest = if self.at > self.stable { self.stable.max(self.start) } else { self.start };
         match direction {
             Direction::Newer => self.at,
@@ -91,7 +91,7 @@ impl Cursor {
         }
     }
 
-    pub fn is_decided(&self, direction: Direction) -> bool {
+    pub(crate) fn is_decided(&self, direction: Direction) -> bool {
         self.fetch_offset(direction) < self.stable
     }
 
@@ -168,7 +168,7 @@ impl Window {
 }
 
 #[derive(Debug)]
-pub struct Scan {
+pub(super) struct Scan {
     pub cursors: BTreeMap<i32, Cursor>,
     pub direction: Direction,
     pub content: Content,
@@ -185,7 +185,7 @@ pub struct Scan {
 }
 
 impl Scan {
-    pub fn new(
+    pub(super) fn new(
         mut cursors: BTreeMap<i32, Cursor>,
         direction: Direction,
         content: Content,
@@ -214,13 +214,13 @@ impl Scan {
         unfinished.map(|(index, cursor)| (cursor.frontier, self.direction.rank((*index).into()), *index))
     }
 
-    pub fn has_read_each(&self) -> bool {
+    pub(crate) fn has_read_each(&self) -> bool {
         self.unfinished().all(|(frontier, ..)| frontier.is_some())
     }
 
     /// Returns the partitions to fetch next, the one that is furthest behind first. A partition waits while it has a
     /// record that is ahead of another partition.
-    pub fn wanted(&self) -> Vec<i32> {
+    pub(super) fn wanted(&self) -> Vec<i32> {
         let mut wanted: Vec<_> = self.unfinished().collect();
         wanted.sort_unstable();
         let floor = wanted.first().and_then(|(frontier, ..)| *frontier);
@@ -232,7 +232,7 @@ impl Scan {
     }
 
     /// Returns the records, oldest first. Those that another partition may still precede are left to the next query.
-    pub fn finish(&mut self) -> Vec<Value> {
+    pub(super) fn finish(&mut self) -> Vec<Value> {
         let floor = self.unfinished().filter_map(|(frontier, rank, _)| Some((frontier?, rank, i64::MAX))).min();
         while self.found.last_key_value().zip(floor).is_some_and(|((last, _), floor)| *last > floor) {
             self.discard_last_and_rewind();
@@ -246,7 +246,7 @@ impl Scan {
 
     /// Scans the responses for the partitions in `asked`. Each gets an equal share of `time`, and none is started after
     /// `deadline`. Returns false if no partition returned records or an error.
-    pub fn consume(&mut self, asked: &[i32], fetched: Vec<PartitionData>, time: Duration, deadline: Instant) -> bool {
+    pub(super) fn consume(&mut self, asked: &[i32], fetched: Vec<PartitionData>, time: Duration, deadline: Instant) -> bool {
         let mut fetched: BTreeMap<_, _> = fetched.into_iter().map(|it| (it.partition_index, it)).collect();
         let share = time / asked.len().max(1) as u32;
         let mut has_moved = false;
@@ -271,12 +271,12 @@ impl Scan {
         has_moved
     }
 
-    pub fn fail(&mut self, index: i32, why: Unreadable) {
+    pub(super) fn fail(&mut self, index: i32, why: Unreadable) {
         self.cursor(index).has_failed = true;
         self.failure.get_or_insert((index, why));
     }
 
-    pub fn give_up(&mut self, indexes: &[i32]) {
+    pub(super) fn give_up(&mut self, indexes: &[i32]) {
         indexes.iter().for_each(|index| self.cursor(*index).has_failed = true);
     }
 

@@ -11,7 +11,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-pub async fn ask(node: &Arc<Node>, target: String) -> HttpResult<Reply> {
+pub(super) async fn ask(node: &Arc<Node>, target: String) -> HttpResult<Reply> {
     let call = Call::get(target);
     let reply = time::timeout(node.config.waits.schema_lookup, calls::respond(node, &call, None)).await;
     reply.map_err(|_| Rejection::unavailable("the leader of _schemas does not respond"))
@@ -51,7 +51,7 @@ async fn describe_version(node: &Arc<Node>, subject: &str, version: Option<i64>)
     }))
 }
 
-pub async fn list(node: &Arc<Node>, body: Value) -> HttpResult {
+pub(super) async fn list(node: &Arc<Node>, body: Value) -> HttpResult {
     let rows = Rows::parse(&Fields::parse(body, &Rows::FIELDS)?)?;
     let subjects = get(node, "/subjects".to_owned()).await?;
     let names = subjects.as_array().into_iter().flatten().filter_map(Value::as_str);
@@ -71,7 +71,7 @@ pub async fn list(node: &Arc<Node>, body: Value) -> HttpResult {
     Ok(json!({ "total": all.len(), "subjects": rows.page(shown) }))
 }
 
-pub async fn describe(node: &Arc<Node>, body: Value) -> HttpResult {
+pub(super) async fn describe(node: &Arc<Node>, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &["subject", "version", "id", "context"])?;
     let Some(id) = fields.index("id")? else {
         let subject = fields.required_name("subject")?;

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 /// Returns the size of each leader's replica. A partition whose leader does not respond is left out, and so is every
 /// one for a user who may not describe log directories.
-pub async fn of_leaders(node: &Arc<Node>, user: &User, topics: &[&TopicImage]) -> BTreeMap<Partition, i64> {
+pub(crate) async fn of_leaders(node: &Arc<Node>, user: &User, topics: &[&TopicImage]) -> BTreeMap<Partition, i64> {
     let mut sizes = BTreeMap::new();
     if !user.may(Operation::Describe, Resource::Cluster) {
         return sizes;
@@ -44,7 +44,7 @@ pub async fn of_leaders(node: &Arc<Node>, user: &User, topics: &[&TopicImage]) -
 }
 
 /// Describes a broker's log directories. Unlike other requests to this node, this one has a timeout: a disk may hang.
-pub async fn log_dirs(
+pub(super) async fn log_dirs(
     node: Arc<Node>,
     broker: i32,
     request: DescribeLogDirsRequest,

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Authorizes `operation` on the topic that `fields` name, and returns the topic.
-pub fn find(node: &Node, user: &User, fields: &Fields, operation: Operation) -> HttpResult<Arc<TopicImage>> {
+pub(super) fn find(node: &Node, user: &User, fields: &Fields, operation: Operation) -> HttpResult<Arc<TopicImage>> {
     let name = fields.required_name("topic")?;
     user.authorize(operation, Resource::Topic(name))?;
     node.metadata.image().topic(name).cloned().ok_or_else(|| Rejection::missing(format!("there is no topic {name:?}")))
@@ -34,7 +34,7 @@ async fn starts_and_ends(node: &Arc<Node>, partitions: Vec<Partition>) -> [BTree
 
 /// Lists topics. With `condition`, it lists those that have a partition in that condition, including internal topics,
 /// which the health line also counts.
-pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
+pub(super) async fn list(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &[&Rows::FIELDS[..], &["internal", "condition"]].concat())?;
     let rows = Rows::parse(&fields)?;
     let internal = fields.flag("internal")?;
@@ -81,7 +81,7 @@ fn unread<'a>(
     move |it| offsets.iter().any(|all| !all.contains_key(it)) || sees_sizes && !sizes.contains_key(it)
 }
 
-pub async fn describe(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
+pub(super) async fn describe(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     let topic = find(node, user, &Fields::parse(body, &["topic"])?, Operation::Describe)?;
     let topics = [&*topic];
     let offsets = starts_and_ends(node, partitions_of(&topic));

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
+pub(super) async fn list(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     let rows = Rows::parse(&Fields::parse(body, &Rows::FIELDS)?)?;
     let (mut all, missing) = ids(node, ListTransactionsRequest::default()).await;
     all.retain(|id| rows.matches(id) && user.may(Operation::Describe, Resource::TransactionalId(id)));
@@ -34,7 +34,7 @@ pub async fn list(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
 }
 
 /// Returns the sorted transactional ids that `request` selects on any broker.
-pub async fn ids(node: &Arc<Node>, request: ListTransactionsRequest) -> (Vec<TransactionalId>, Missing) {
+pub(crate) async fn ids(node: &Arc<Node>, request: ListTransactionsRequest) -> (Vec<TransactionalId>, Missing) {
     let shards = node.transactions.shards.counts();
     let mut missing = Missing::of_coordinators(&node.metadata.image_full(), TRANSACTION_STATE_TOPIC, shards);
     let mut all = Vec::new();
@@ -50,7 +50,7 @@ pub async fn ids(node: &Arc<Node>, request: ListTransactionsRequest) -> (Vec<Tra
 }
 
 /// Returns the transactions sorted by id, and the number of those that could not be described.
-pub async fn describe(node: &Arc<Node>, ids: &[TransactionalId]) -> (Vec<TransactionState>, usize) {
+pub(crate) async fn describe(node: &Arc<Node>, ids: &[TransactionalId]) -> (Vec<TransactionState>, usize) {
     let image = node.metadata.image_full();
     let mut requests = BTreeMap::<i32, DescribeTransactionsRequest>::new();
     for id in ids {

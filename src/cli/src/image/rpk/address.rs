@@ -5,7 +5,7 @@ use ottla_config::host_and_port;
 use std::fmt;
 
 #[derive(Clone, Debug)]
-pub struct Address {
+pub(super) struct Address {
     /// The listener's name in upper case, or `PLAINTEXT` if it has none.
     pub name: String,
     pub host: String,
@@ -13,12 +13,12 @@ pub struct Address {
 }
 
 impl Address {
-    pub fn wildcard(port: u16) -> Address {
+    pub(super) fn wildcard(port: u16) -> Address {
         Address { name: "PLAINTEXT".to_owned(), host: "0.0.0.0".to_owned(), port }
     }
 
     /// Parses a comma-separated list. `source` names the flag or setting in errors.
-    pub fn parse_list(source: &str, list: &str, default_port: u16) -> Result<Vec<Address>, Error> {
+    pub(super) fn parse_list(source: &str, list: &str, default_port: u16) -> Result<Vec<Address>, Error> {
         let entries = list.split(',').map(str::trim).filter(|entry| !entry.is_empty());
         entries.map(|entry| Address::parse(source, entry, default_port)).collect()
     }
@@ -45,7 +45,7 @@ impl Address {
     }
 
     /// Replaces a wildcard host, to which clients cannot connect, with `localhost`.
-    pub fn connectable(&self) -> Address {
+    pub(super) fn connectable(&self) -> Address {
         let host = if ["0.0.0.0", "::"].contains(&self.host.as_str()) { "localhost" } else { &self.host };
         Address { host: host.to_owned(), ..self.clone() }
     }

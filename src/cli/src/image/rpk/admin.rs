@@ -12,7 +12,7 @@ use std::process::ExitCode;
 /// The exit code of `rpk cluster health` for an unhealthy cluster.
 const UNHEALTHY: u8 = 10;
 
-pub fn cluster_health(line: &CommandLine) -> Result<ExitCode, Error> {
+pub(super) fn cluster_health(line: &CommandLine) -> Result<ExitCode, Error> {
     let servers = servers(line, "-w --watch -e --exit-when-healthy")?;
     let until_healthy = line.is_set(&["-e", "--exit-when-healthy"]);
     let watches = until_healthy || line.is_set(&["-w", "--watch"]);
@@ -30,7 +30,7 @@ pub fn cluster_health(line: &CommandLine) -> Result<ExitCode, Error> {
     }
 }
 
-pub fn cluster_info(line: &CommandLine) -> Result<ExitCode, Error> {
+pub(super) fn cluster_info(line: &CommandLine) -> Result<ExitCode, Error> {
     let metadata = metadata(&servers(line, "-b --print-brokers -t --print-topics -i")?)?;
     let (brokers, topics) = (line.is_set(&["-b", "--print-brokers"]), line.is_set(&["-t", "--print-topics"]));
     if !brokers && !topics {
@@ -49,7 +49,7 @@ pub fn cluster_info(line: &CommandLine) -> Result<ExitCode, Error> {
     Ok(ExitCode::SUCCESS)
 }
 
-pub fn list_topics(line: &CommandLine, names: &[&str]) -> Result<ExitCode, Error> {
+pub(super) fn list_topics(line: &CommandLine, names: &[&str]) -> Result<ExitCode, Error> {
     print(&topic_table(line, &metadata(&servers(line, "-i --internal")?)?, names));
     Ok(ExitCode::SUCCESS)
 }

@@ -20,13 +20,13 @@ use ottla_protocol::messages::describe_configs_response::DescribeConfigsResource
 use ottla_server::node::redpanda;
 use std::process::ExitCode;
 
-pub fn get(line: &CommandLine, name: &str) -> Result<ExitCode, Error> {
+pub(super) fn get(line: &CommandLine, name: &str) -> Result<ExitCode, Error> {
     let property = property(name).ok_or_else(|| Error::NoSuchSetting(name.to_owned()))?;
     print(&format!("{}\n", Broker::describe(&one_server(line, "")?)?.value(property)));
     Ok(ExitCode::SUCCESS)
 }
 
-pub fn set(line: &CommandLine, words: &[&str]) -> Result<ExitCode, Error> {
+pub(super) fn set(line: &CommandLine, words: &[&str]) -> Result<ExitCode, Error> {
     let pairs = pairs(words)?;
     let server = one_server(line, "--no-confirm")?;
     let broker = Broker::describe(&server)?;

@@ -9,17 +9,17 @@ const SWITCHES: &str = "-h --help -v --verbose -w --watch -e --exit-when-healthy
     -b --print-brokers -t --print-topics --tls-enabled --admin-api-tls-enabled --overprovisioned --check --tune \
     --lock-memory --mbind --thread-affinity --unsafe-bypass-fsync --no-confirm --version";
 /// Flags that need no value in `topic describe`.
-pub const DESCRIBE_SWITCHES: &str = "-s --print-summary -c --print-configs -p --print-partitions -a --print-all";
+pub(super) const DESCRIBE_SWITCHES: &str = "-s --print-summary -c --print-configs -p --print-partitions -a --print-all";
 
 #[derive(Debug, Default)]
-pub struct CommandLine<'a> {
+pub(super) struct CommandLine<'a> {
     pub words: Vec<&'a str>,
     /// The name and value of each flag. Names include their dashes, except that `-X key=value` has the name `key`.
     flags: Vec<(&'a str, &'a str)>,
 }
 
 impl<'a> CommandLine<'a> {
-    pub fn parse(arguments: &'a [String]) -> CommandLine<'a> {
+    pub(super) fn parse(arguments: &'a [String]) -> CommandLine<'a> {
         let mut line = CommandLine::default();
         let mut rest = arguments.iter().map(String::as_str).filter(|word| *word != "--").peekable();
         while let Some(word) = rest.next() {
@@ -65,7 +65,7 @@ impl<'a> CommandLine<'a> {
     }
 
     /// Rejects security flags, flags without their value, and flags that are in none of the space-separated lists.
-    pub fn allow_only(&self, lists: &[&str]) -> Result<(), Error> {
+    pub(super) fn allow_only(&self, lists: &[&str]) -> Result<(), Error> {
         let allowed = lists.join(" ");
         for (name, value) in &self.flags {
             security::check(name, value)?;
@@ -79,21 +79,21 @@ impl<'a> CommandLine<'a> {
     }
 
     /// Returns every value of the flag that has these spellings.
-    pub fn values(&self, names: &[&str]) -> Vec<&'a str> {
+    pub(super) fn values(&self, names: &[&str]) -> Vec<&'a str> {
         self.flags.iter().filter(|(name, _)| names.contains(name)).map(|(_, value)| *value).collect()
     }
 
     /// Joins the values of a repeatable flag with commas. Redpanda's rpk reads them as CSV, which removes double quotes.
-    pub fn list(&self, names: &[&str]) -> Option<String> {
+    pub(super) fn list(&self, names: &[&str]) -> Option<String> {
         Some(self.values(names).join(",").replace('"', "")).filter(|list| !list.is_empty())
     }
 
-    pub fn number<T: FromStr>(&self, names: &[&str]) -> Result<Option<T>, Error> {
+    pub(super) fn number<T: FromStr>(&self, names: &[&str]) -> Result<Option<T>, Error> {
         let parse = |text: &str| text.parse().map_err(|_| Error::invalid(&names.join(", "), text, "an integer"));
         self.values(names).pop().map(parse).transpose()
     }
 
-    pub fn is_set(&self, names: &[&str]) -> bool {
+    pub(super) fn is_set(&self, names: &[&str]) -> bool {
         self.values(names).pop().is_some_and(|value| !["false", "0"].contains(&value))
     }
 }

@@ -14,15 +14,15 @@ use ottla_protocol::messages::metadata_response::MetadataResponseTopic;
 use ottla_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest, MetadataResponse};
 use std::time::{Duration, Instant};
 
-pub const TIMEOUT: Duration = Duration::from_secs(30);
-pub const POLL_INTERVAL: Duration = Duration::from_millis(250);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-pub fn metadata(servers: &str) -> Result<MetadataResponse, Error> {
+pub(super) fn metadata(servers: &str) -> Result<MetadataResponse, Error> {
     bootstrap::metadata(servers, TIMEOUT).map_err(|error| request_failed(servers, error))
 }
 
 /// Fetches the metadata, and retries until the timeout, because an init container may start before its broker.
-pub fn wait_for_metadata(servers: &str) -> Result<MetadataResponse, Error> {
+pub(super) fn wait_for_metadata(servers: &str) -> Result<MetadataResponse, Error> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         match metadata(servers) {
@@ -32,12 +32,12 @@ pub fn wait_for_metadata(servers: &str) -> Result<MetadataResponse, Error> {
     }
 }
 
-pub fn find_topic<'a>(metadata: &'a MetadataResponse, name: &str) -> Option<&'a MetadataResponseTopic> {
+pub(super) fn find_topic<'a>(metadata: &'a MetadataResponse, name: &str) -> Option<&'a MetadataResponseTopic> {
     metadata.topics.iter().find(|topic| topic.name.as_ref().is_some_and(|it| it.as_str() == name))
 }
 
 /// Returns the settings of the first resource that the broker can describe.
-pub fn describe_configs(
+pub(super) fn describe_configs(
     servers: &str,
     kind: Kind,
     names: &[String],
@@ -53,11 +53,11 @@ pub fn describe_configs(
 }
 
 /// Returns the settings of the broker at `server`. A broker describes only itself, and its id is not known here.
-pub fn describe_broker(server: &str, metadata: &MetadataResponse) -> Result<Vec<DescribeConfigsResourceResult>, Error> {
+pub(super) fn describe_broker(server: &str, metadata: &MetadataResponse) -> Result<Vec<DescribeConfigsResourceResult>, Error> {
     describe_configs(server, Kind::Broker, &Vec::from_iter(metadata.brokers.iter().map(|it| it.node_id.0.to_string())))
 }
 
-pub fn alter_request(kind: Kind, names: &[&str], changes: &[(OpType, &str, &str)]) -> IncrementalAlterConfigsRequest {
+pub(super) fn alter_request(kind: Kind, names: &[&str], changes: &[(OpType, &str, &str)]) -> IncrementalAlterConfigsRequest {
     let configs = changes.iter().map(|&(operation, name, value)| {
         AlterableConfig::default()
             .with_config_operation(operation as i8)
@@ -69,7 +69,7 @@ pub fn alter_request(kind: Kind, names: &[&str], changes: &[(OpType, &str, &str)
     IncrementalAlterConfigsRequest::default().with_resources(resources.collect())
 }
 
-pub fn send<R: Request<Response: Send> + Sync>(servers: &str, request: &R) -> Result<R::Response, Error> {
+pub(super) fn send<R: Request<Response: Send> + Sync>(servers: &str, request: &R) -> Result<R::Response, Error> {
     bootstrap::send(servers, request, TIMEOUT).map_err(|error| request_failed(servers, error))
 }
 

@@ -19,7 +19,7 @@ use std::process::ExitCode;
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 
-pub fn run(line: &CommandLine, names: &[&str]) -> Result<ExitCode, Error> {
+pub(super) fn run(line: &CommandLine, names: &[&str]) -> Result<ExitCode, Error> {
     let servers = servers(line, DESCRIBE_SWITCHES)?;
     let flags = [["-s", "--print-summary"], ["-c", "--print-configs"], ["-p", "--print-partitions"]];
     let wanted = match flags.map(|flag| line.is_set(&flag) || line.is_set(&["-a", "--print-all"])) {

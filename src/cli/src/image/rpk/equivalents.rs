@@ -1,6 +1,6 @@
 //! What to use instead of the `rpk` commands that are not implemented.
 
-pub const SUPPORTED: &str = "\
+pub(super) const SUPPORTED: &str = "\
 Ottla's rpk supports these commands:
   rpk redpanda start [--kafka-addr LIST] [--advertise-kafka-addr LIST]
                      [--schema-registry-addr LIST] [--set KEY=VALUE]
@@ -18,7 +18,7 @@ Ottla's rpk supports these commands:
   rpk version
 To reach a broker in another container, add --brokers LIST.";
 
-pub fn of(words: &[&str]) -> &'static str {
+pub(super) fn of(words: &[&str]) -> &'static str {
     match words {
         ["topic", "produce", ..] => "`kafka-console-producer --topic NAME`",
         ["topic", "consume", ..] => "`kafka-console-consumer --topic NAME --from-beginning`",

@@ -3,7 +3,7 @@
 use super::equivalents::SUPPORTED;
 
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub(super) enum Error {
     #[error("this command is not available in Ottla's image. Use {equivalent}.\n{}", SUPPORTED)]
     UnsupportedCommand { equivalent: &'static str },
     #[error("{flag} is not supported by this command in Ottla's image. The supported flags are: {allowed}")]
@@ -52,11 +52,11 @@ pub enum Error {
 }
 
 impl Error {
-    pub fn invalid(name: &str, value: &str, expected: &'static str) -> Error {
+    pub(super) fn invalid(name: &str, value: &str, expected: &'static str) -> Error {
         Error::Invalid { name: name.to_owned(), value: value.to_owned(), expected }
     }
 
-    pub fn unreadable(name: &str, reason: impl ToString) -> Error {
+    pub(super) fn unreadable(name: &str, reason: impl ToString) -> Error {
         Error::Unreadable { name: name.to_owned(), reason: reason.to_string() }
     }
 }

@@ -27,7 +27,7 @@ use std::process::ExitCode;
 const ADDRESS_FILE: &str = "/dev/shm/ottla.rpk-broker";
 
 /// Runs `rpk` with these arguments.
-pub fn run(arguments: &[String]) -> ExitCode {
+pub(crate) fn run(arguments: &[String]) -> ExitCode {
     dispatch(&CommandLine::parse(arguments)).unwrap_or_else(|error| {
         eprintln!("rpk: {error}");
         ExitCode::FAILURE

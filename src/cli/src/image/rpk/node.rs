@@ -20,7 +20,7 @@ const IGNORED_FLAGS: &str = "--mode --smp --memory --reserve-memory --overprovis
     --reactor-backend --kernel-page-cache --max-networking-io-control-blocks --blocked-reactor-notify-ms \
     --install-dir --timeout -v --verbose";
 /// Redpanda's settings, each with the Kafka property that has the same meaning.
-pub const PROPERTIES: [(&str, &str); 17] = [
+pub(super) const PROPERTIES: [(&str, &str); 17] = [
     ("auto_create_topics_enabled", "auto.create.topics.enable"),
     ("default_topic_partitions", "num.partitions"),
     ("default_topic_replications", "default.replication.factor"),
@@ -69,7 +69,7 @@ const PROXY: Source = source(&["--pandaproxy-addr"], "REDPANDA_PANDAPROXY_ADDRES
 const ADMIN: Source = source(&[], "", "admin", 9644);
 
 #[derive(Debug, Default)]
-pub struct Node {
+pub(super) struct Node {
     /// Kafka properties, as `key=value`.
     pub overrides: Vec<String>,
     /// The address at which tools in this container reach the broker.
@@ -82,7 +82,7 @@ pub struct Node {
 }
 
 #[derive(Debug)]
-pub struct Inputs<'a> {
+pub(super) struct Inputs<'a> {
     pub line: &'a CommandLine<'a>,
     pub environment: &'a [(String, String)],
     /// The settings from files.
@@ -92,7 +92,7 @@ pub struct Inputs<'a> {
 }
 
 impl Node {
-    pub fn new(mut inputs: Inputs) -> Result<Node, Error> {
+    pub(super) fn new(mut inputs: Inputs) -> Result<Node, Error> {
         inputs.check()?;
         inputs.line.values(&["--set"]).into_iter().try_for_each(|pair| inputs.settings.set(pair))?;
         let mut node = Node {

@@ -8,7 +8,7 @@ const MARKERS: [&str; 9] = ["sasl", "tls", "ssl", "auth", "oidc", "kerberos", "s
 const DISABLED: [&str; 8] = ["", "false", "no", "off", "0", "none", "null", "~"];
 
 /// Fails if `name` is a security setting that `value` does not disable.
-pub fn check(name: &str, value: &str) -> Result<(), Error> {
+pub(super) fn check(name: &str, value: &str) -> Result<(), Error> {
     let lower = name.to_lowercase();
     let is_credential = matches!(lower.rsplit(['.', '_', '-']).next(), Some("user" | "pass"));
     // The object store is never contacted, so its settings protect nothing.
@@ -20,12 +20,12 @@ pub fn check(name: &str, value: &str) -> Result<(), Error> {
     Ok(())
 }
 
-pub fn check_environment(environment: &[(String, String)]) -> Result<(), Error> {
+pub(super) fn check_environment(environment: &[(String, String)]) -> Result<(), Error> {
     let is_redpandas = |name: &str| ["REDPANDA_", "RPK_", "RP_"].iter().any(|prefix| name.starts_with(prefix));
     environment.iter().filter(|(name, _)| is_redpandas(name)).try_for_each(|(name, value)| check(name, value))
 }
 
 /// Returns whether `text` mentions one of Kafka's secure protocols.
-pub fn names_secure_protocol(text: &str) -> bool {
+pub(super) fn names_secure_protocol(text: &str) -> bool {
     ["SASL", "SSL", "TLS"].iter().any(|protocol| text.to_uppercase().contains(protocol))
 }

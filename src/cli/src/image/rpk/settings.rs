@@ -9,15 +9,15 @@ use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read};
 use std::path::Path;
 
-pub const DEFAULT_FILE: &str = "/etc/redpanda/redpanda.yaml";
+pub(super) const DEFAULT_FILE: &str = "/etc/redpanda/redpanda.yaml";
 const FILE_BYTES_MAX: u64 = 1 << 20;
 const NAME_BYTES_MAX: usize = 256;
 /// For these settings, null means no limit. Kafka's default would delete records after a week.
-pub const RETENTION_LIMITS: [&str; 3] = ["delete_retention_ms", "log_retention_ms", "retention_bytes"];
+pub(super) const RETENTION_LIMITS: [&str; 3] = ["delete_retention_ms", "log_retention_ms", "retention_bytes"];
 
 /// The values by setting name. Names omit the prefix `redpanda.`, which `.bootstrap.yaml` does not use.
 #[derive(Debug, Default)]
-pub struct Settings(BTreeMap<String, String>);
+pub(super) struct Settings(BTreeMap<String, String>);
 
 /// The parser's position in a YAML collection.
 enum Position {
@@ -28,7 +28,7 @@ enum Position {
 
 impl Settings {
     /// Adds the settings of a file, if it exists.
-    pub fn read_file(&mut self, path: &Path) -> Result<(), Error> {
+    pub(super) fn read_file(&mut self, path: &Path) -> Result<(), Error> {
         let (source, mut text) = (path.display().to_string(), String::new());
         match std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
@@ -41,13 +41,13 @@ impl Settings {
     }
 
     /// Adds the argument of `--set`, whose value may be YAML or JSON.
-    pub fn set(&mut self, pair: &str) -> Result<(), Error> {
+    pub(super) fn set(&mut self, pair: &str) -> Result<(), Error> {
         let (name, value) = pair.split_once('=').ok_or_else(|| Error::invalid("--set", pair, "KEY=VALUE"))?;
         let name = name.replace('[', ".").replace(']', "");
         self.add_yaml(&format!("--set {name}"), &name, value)
     }
 
-    pub fn add_yaml(&mut self, source: &str, root: &str, text: &str) -> Result<(), Error> {
+    pub(super) fn add_yaml(&mut self, source: &str, root: &str, text: &str) -> Result<(), Error> {
         let mut parser = Parser::new_from_str(text);
         let mut open: Vec<(String, Position)> = Vec::new();
         while let Some(event) = parser.next_event() {
@@ -89,12 +89,12 @@ impl Settings {
         Ok(())
     }
 
-    pub fn take(&mut self, name: &str) -> Option<String> {
+    pub(super) fn take(&mut self, name: &str) -> Option<String> {
         self.0.remove(name)
     }
 
     /// Removes the address or list of addresses under `name`, and returns it in the syntax of the flags.
-    pub fn take_addresses(&mut self, name: &str) -> String {
+    pub(super) fn take_addresses(&mut self, name: &str) -> String {
         let prefix = format!("{name}.");
         let fields = self.0.keys().filter(|key| key.starts_with(&prefix));
         let entries = fields.filter_map(|key| key.strip_suffix(".address").or_else(|| key.strip_suffix(".port")));
@@ -109,7 +109,7 @@ impl Settings {
     }
 
     /// Returns the names of the settings that have not been taken.
-    pub fn remaining(self) -> Vec<String> {
+    pub(super) fn remaining(self) -> Vec<String> {
         self.0.into_keys().collect()
     }
 }

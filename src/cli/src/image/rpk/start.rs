@@ -17,7 +17,7 @@ const DATA_DIRECTORY: &str = "/var/lib/redpanda/data";
 const DEFAULT_CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 const READY_LINE: &str = "Ottla is ready. For tools that wait for Redpanda's log: Started Kafka API server. Successfully started Redpanda!\n";
 
-pub fn run(line: &CommandLine) -> Result<ExitCode, Error> {
+pub(super) fn run(line: &CommandLine) -> Result<ExitCode, Error> {
     let mut environment = crate::environment::variables();
     let settings = read_files(line)?;
     let mut node = Node::new(Inputs { line, environment: &environment, settings, is_local })?;
@@ -57,7 +57,7 @@ fn announce(http_proxies: &[String]) {
 
 /// Returns whether `host` refers to this container. A service's name usually differs from the container's host name,
 /// but resolves to an address that can be bound.
-pub fn is_local(host: &str) -> bool {
+pub(super) fn is_local(host: &str) -> bool {
     ottla_os::host::is_local(host) || std::net::UdpSocket::bind((host, 0)).is_ok()
 }
 

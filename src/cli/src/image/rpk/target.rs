@@ -26,13 +26,13 @@ enum Target {
 }
 
 /// Validates the command's flags and the client configuration, and returns the bootstrap servers.
-pub fn servers(line: &CommandLine, own_flags: &str) -> Result<String, Error> {
+pub(super) fn servers(line: &CommandLine, own_flags: &str) -> Result<String, Error> {
     Ok(Target::new(line, own_flags)?.servers())
 }
 
 /// As [`servers`], for commands that would do damage in the wrong cluster. It waits for the cluster, and returns a
 /// single broker, so that a command reads its own changes.
-pub fn one_server(line: &CommandLine, own_flags: &str) -> Result<String, Error> {
+pub(super) fn one_server(line: &CommandLine, own_flags: &str) -> Result<String, Error> {
     let target = Target::new(line, own_flags)?;
     let servers = target.servers();
     let Target::AdminHosts(hosts) = target else {

@@ -21,7 +21,7 @@ use std::process::ExitCode;
 const VENDOR_PREFIXES: [&str; 5] =
     ["redpanda.", "retention.local.target.", "initial.retention.", "write.caching", "flush.bytes"];
 
-pub fn create(line: &CommandLine, names: &[&str]) -> Result<ExitCode, Error> {
+pub(super) fn create(line: &CommandLine, names: &[&str]) -> Result<ExitCode, Error> {
     let servers = servers(line, "-p --partitions -r --replicas -c --topic-config --config --if-not-exists -d --dry")?;
     // In Redpanda `--config` names a file, but compose files commonly pass topic settings with it.
     let configs = settings(line, &["-c", "--topic-config", "--config"])?
@@ -41,7 +41,7 @@ pub fn create(line: &CommandLine, names: &[&str]) -> Result<ExitCode, Error> {
     Ok(report(results, "OK", line.is_set(&["--if-not-exists"]).then_some(codes::TOPIC_ALREADY_EXISTS)))
 }
 
-pub fn alter_config(line: &CommandLine, names: &[&str]) -> Result<ExitCode, Error> {
+pub(super) fn alter_config(line: &CommandLine, names: &[&str]) -> Result<ExitCode, Error> {
     let servers = one_server(line, "-s --set -d --delete --append --subtract --dry --no-confirm")?;
     let deleted = line.values(&["-d", "--delete"]).into_iter().flat_map(|list| list.split(','));
     let mut changes = Vec::from_iter(deleted.filter(|name| keep_or_warn(name)).map(|name| (OpType::Delete, name, "")));
@@ -58,7 +58,7 @@ pub fn alter_config(line: &CommandLine, names: &[&str]) -> Result<ExitCode, Erro
     Ok(report(results, if changes.is_empty() { "UNCHANGED" } else { "OK" }, Some(codes::UNKNOWN_TOPIC_OR_PARTITION)))
 }
 
-pub fn add_partitions(line: &CommandLine, names: &[&str]) -> Result<ExitCode, Error> {
+pub(super) fn add_partitions(line: &CommandLine, names: &[&str]) -> Result<ExitCode, Error> {
     let servers = one_server(line, "-n --num")?;
     let added: i32 = line.number(&["-n", "--num"])?.unwrap_or(0);
     if added <= 0 {
@@ -85,7 +85,7 @@ pub fn add_partitions(line: &CommandLine, names: &[&str]) -> Result<ExitCode, Er
     ))
 }
 
-pub fn delete(line: &CommandLine, names: &[&str]) -> Result<ExitCode, Error> {
+pub(super) fn delete(line: &CommandLine, names: &[&str]) -> Result<ExitCode, Error> {
     let servers = one_server(line, "")?;
     let metadata = wait_for_metadata(&servers)?;
     // Redpanda protects these topics, so a script may rely on deleting everything that is listed.

@@ -25,7 +25,7 @@ pub(super) struct Acquired {
 }
 
 impl Acquired {
-    pub fn new(topic_id: Uuid, partition: TopicPartition, data: PartitionData, config: &ConsumerConfig) -> Acquired {
+    pub(super) fn new(topic_id: Uuid, partition: TopicPartition, data: PartitionData, config: &ConsumerConfig) -> Acquired {
         let mut ranges = data.acquired_records;
         ranges.retain(|range| range.first_offset <= range.last_offset);
         ranges.sort_unstable_by_key(|range| std::cmp::Reverse(range.first_offset));
@@ -40,7 +40,7 @@ impl Acquired {
     }
 
     /// Passes records to `visit` until it returns `Break` or none is left.
-    pub fn read(&mut self, visit: Visit) -> Result<ControlFlow<()>> {
+    pub(super) fn read(&mut self, visit: Visit) -> Result<ControlFlow<()>> {
         let Acquired { ranges, acknowledgements, .. } = self;
         let flow = self.unread.read(&self.partition, &mut self.position, &mut |record| {
             acknowledge_gaps(ranges, record.offset, acknowledgements);
@@ -74,7 +74,7 @@ pub(super) struct Acknowledgements(BTreeMap<i64, (i64, AcknowledgeType)>);
 
 impl Acknowledgements {
     /// Acknowledges the offsets `first..=last`. Precondition: none of them was added before.
-    pub fn add(&mut self, first: i64, last: i64, kind: AcknowledgeType) {
+    pub(super) fn add(&mut self, first: i64, last: i64, kind: AcknowledgeType) {
         match self.0.range_mut(..first).next_back() {
             Some((_, before)) if *before == (first - 1, kind) => before.0 = last,
             _ => drop(self.0.insert(first, (last, kind))),
@@ -82,7 +82,7 @@ impl Acknowledgements {
     }
 
     /// Returns the first offset, last offset and acknowledge type of each range, in ascending order.
-    pub fn ranges(&self) -> impl Iterator<Item = (i64, i64, AcknowledgeType)> {
+    pub(super) fn ranges(&self) -> impl Iterator<Item = (i64, i64, AcknowledgeType)> {
         self.0.iter().map(|(first, (last, kind))| (*first, *last, *kind))
     }
 }

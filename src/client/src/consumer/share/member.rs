@@ -28,7 +28,7 @@ pub(super) struct Member {
 
 impl Member {
     /// Joins the group and publishes each assignment. Returns only with a fatal error.
-    pub async fn run(self, client: Client, topic: String, assignment: watch::Sender<Option<Assignment>>) -> Error {
+    pub(super) async fn run(self, client: Client, topic: String, assignment: watch::Sender<Option<Assignment>>) -> Error {
         let mut request = self.request(JOIN_EPOCH).with_subscribed_topic_names(Some(vec![text(&topic).into()]));
         let (mut backoff, mut pauses) = (Backoff::new(client.config()), 0..8);
         loop {
@@ -61,7 +61,7 @@ impl Member {
     }
 
     /// Leaves the group. If the request fails, the session timeout removes the member.
-    pub async fn leave(&self, client: &Client) {
+    pub(super) async fn leave(&self, client: &Client) {
         let call = client.call("shareGroupHeartbeat", To::Coordinator(&self.group_id));
         let _ = call.once().send(&self.request(LEAVE_EPOCH)).await;
     }

@@ -45,17 +45,17 @@ struct Open {
 }
 
 impl ShareSession {
-    pub fn new(client: &Client, config: &Arc<ConsumerConfig>, member: &Member, topic: &str, node: i32) -> ShareSession {
+    pub(super) fn new(client: &Client, config: &Arc<ConsumerConfig>, member: &Member, topic: &str, node: i32) -> ShareSession {
         let (client, config, member) = (client.clone(), Arc::clone(config), member.clone());
         ShareSession { node, client, config, member, topic: topic.to_owned(), open: None }
     }
 
-    pub fn has_partitions(&self) -> bool {
+    pub(crate) fn has_partitions(&self) -> bool {
         self.open.as_ref().is_some_and(|open| !open.partitions.is_empty() || !open.acquired.is_empty())
     }
 
     /// Sends the acknowledgements and acquires records from `partitions`. All earlier records must have been read.
-    pub async fn fetch(&mut self, partitions: Assignment) -> Result<()> {
+    pub(super) async fn fetch(&mut self, partitions: Assignment) -> Result<()> {
         let mut open = match self.open.take() {
             Some(open) => open,
             None => {
@@ -79,7 +79,7 @@ impl ShareSession {
     }
 
     /// Passes records to `visit` until it returns `Break`. Returns the number delivered.
-    pub fn read(&mut self, visit: Visit) -> Result<usize> {
+    pub(super) fn read(&mut self, visit: Visit) -> Result<usize> {
         let mut count = 0;
         for acquired in self.open.iter_mut().flat_map(|open| open.acquired.values_mut()) {
             let flow = acquired.read(&mut |record| {
@@ -93,14 +93,14 @@ impl ShareSession {
         Ok(count)
     }
 
-    pub fn acknowledge(&mut self, partition: i32, offset: i64, kind: AcknowledgeType) {
+    pub(super) fn acknowledge(&mut self, partition: i32, offset: i64, kind: AcknowledgeType) {
         if let Some(acquired) = self.open.as_mut().and_then(|open| open.acquired.get_mut(&partition)) {
             acquired.acknowledgements.add(offset, offset, kind);
         }
     }
 
     /// Sends the acknowledgements and closes the session. The broker releases the unacknowledged records.
-    pub async fn close(mut self) {
+    pub(super) async fn close(mut self) {
         let Some(mut open) = self.open.take() else { return };
         let partitions = open.take_acknowledgements().into_iter().map(|((topic_id, partition_index), it)| {
             let batches = it.ranges().map(|(first_offset, last_offset, kind)| {

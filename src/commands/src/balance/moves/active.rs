@@ -11,7 +11,7 @@ const RESEND_MS: u64 = 3_000;
 const TREND_MS: u64 = 15_000;
 
 #[derive(Debug)]
-pub struct Round<'a> {
+pub(crate) struct Round<'a> {
     pub view: &'a View,
     pub now_ms: u64,
     pub limits: &'a Limits,
@@ -21,7 +21,7 @@ pub struct Round<'a> {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum End {
+pub(crate) enum End {
     /// The partition has reached its target replicas.
     Completed,
     /// The preferred leader was elected, or the election is no longer needed.
@@ -47,7 +47,7 @@ enum Phase {
 }
 
 #[derive(Debug)]
-pub struct Active {
+pub(crate) struct Active {
     pub task: Task,
     /// Whether an earlier run started this move.
     pub is_adopted: bool,
@@ -75,17 +75,17 @@ struct Sample {
 }
 
 impl Active {
-    pub fn sent(task: Task, seen: &PartitionState, now_ms: u64) -> Active {
+    pub(crate) fn sent(task: Task, seen: &PartitionState, now_ms: u64) -> Active {
         let is_recovering = seen.isr.len() < seen.replicas.len();
         Active { isr_size: seen.isr.len(), is_recovering, ..Active::new(task, Phase::Sent, now_ms) }
     }
 
-    pub fn electing(task: Task, now_ms: u64) -> Active {
+    pub(crate) fn electing(task: Task, now_ms: u64) -> Active {
         Active::new(task, Phase::Electing, now_ms)
     }
 
     /// Takes over a move that an earlier run started. Precondition: the view has a reassignment of the partition.
-    pub fn adopted(partition: &TopicPartition, seen: &PartitionState, view: &View, now_ms: u64) -> Active {
+    pub(crate) fn adopted(partition: &TopicPartition, seen: &PartitionState, view: &View, now_ms: u64) -> Active {
         let reassignment = &view.reassignments[partition];
         let from: Vec<_> =
             reassignment.replicas.iter().copied().filter(|id| !reassignment.adding.contains(id)).collect();
@@ -116,27 +116,27 @@ impl Active {
         }
     }
 
-    pub fn accepted(&mut self) {
+    pub(crate) fn accepted(&mut self) {
         if self.phase == Phase::Sent {
             self.phase = Phase::Running;
         }
     }
 
-    pub fn is_copying(&self) -> bool {
+    pub(crate) fn is_copying(&self) -> bool {
         self.task.copies() && matches!(self.phase, Phase::Sent | Phase::Running | Phase::Cancelling(_))
     }
 
-    pub fn is_restoring(&self) -> bool {
+    pub(crate) fn is_restoring(&self) -> bool {
         matches!(self.phase, Phase::Restoring(_))
     }
 
-    pub fn wait(&self) -> Option<Wait> {
+    pub(crate) fn wait(&self) -> Option<Wait> {
         self.wait.map(|(wait, _)| wait)
     }
 
     /// Returns the replicas to throttle. A leader throttle slows every out-of-sync follower, so it is lifted while an
     /// original replica catches up.
-    pub fn throttled(&self) -> Vec<Throttled> {
+    pub(crate) fn throttled(&self) -> Vec<Throttled> {
         let followers = self.task.adding().map(|id| (Side::Follower, id));
         let leader = self.task.leader.filter(|_| !self.is_recovering).map(|id| (Side::Leader, id));
         let throttled = |(side, broker)| Throttled { partition: self.task.partition.clone(), side, broker };
@@ -145,7 +145,7 @@ impl Active {
 
     /// Advances the state machine by one round, and adds any requests to `actions`. Returns the outcome once the task
     /// has ended.
-    pub fn follow(&mut self, round: &Round, actions: &mut Actions) -> Option<End> {
+    pub(crate) fn follow(&mut self, round: &Round, actions: &mut Actions) -> Option<End> {
         let seen = round.view.partitions.get(&self.task.partition)?;
         let Some(seen) = seen.as_ref().filter(|seen| seen.topic_id == self.task.topic_id) else {
             return Some(End::Gone);

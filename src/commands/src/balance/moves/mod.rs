@@ -13,7 +13,8 @@
 mod active;
 mod view;
 
-pub use view::{PartitionState, Sizes, Task, View, Wait, target_of};
+pub(super) use view::{PartitionState, Task};
+pub(crate) use view::{Sizes, View, Wait, target_of};
 
 use super::marks::Side;
 use active::{Active, End};
@@ -29,7 +30,7 @@ const RETRY_MS: u64 = 1_000;
 const LAG_MS: u64 = 30_000;
 
 #[derive(Clone, Debug)]
-pub struct Limits {
+pub(crate) struct Limits {
     pub moves: usize,
     /// The limit for concurrent moves that have one broker as their source or target.
     pub moves_per_broker: usize,
@@ -40,14 +41,14 @@ pub struct Limits {
 
 /// The requests of a round.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Actions {
+pub(crate) struct Actions {
     pub cancel: BTreeSet<TopicPartition>,
     pub assign: BTreeMap<TopicPartition, Vec<i32>>,
     pub elect: BTreeSet<TopicPartition>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Throttled {
+pub(crate) struct Throttled {
     pub partition: TopicPartition,
     pub side: Side,
     pub broker: i32,
@@ -55,7 +56,7 @@ pub struct Throttled {
 
 /// Why a partition is skipped for the rest of the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum SkipReason {
+pub(crate) enum SkipReason {
     /// Someone else has changed its replicas. This is not a failure.
     Changed,
     /// The controller rejected the move with this message.
@@ -84,7 +85,7 @@ impl std::fmt::Display for SkipReason {
 
 /// The progress of the moves that copy data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Progress {
+pub(super) struct Progress {
     pub done: usize,
     pub running: usize,
     pub queued: usize,
@@ -109,7 +110,7 @@ impl Queued {
 }
 
 #[derive(Debug)]
-pub struct Moves {
+pub(crate) struct Moves {
     limits: Limits,
     queue: Vec<Queued>,
     /// Tasks to put back at the head of the queue. This is empty between steps.
@@ -129,7 +130,7 @@ pub struct Moves {
 impl Moves {
     /// Creates a scheduler. Tasks start in the given order, subject to the limits. Precondition: each partition has at
     /// most one task.
-    pub fn new(tasks: Vec<Task>, limits: Limits, now_ms: u64) -> Moves {
+    pub(crate) fn new(tasks: Vec<Task>, limits: Limits, now_ms: u64) -> Moves {
         Moves {
             limits,
             queue: tasks.into_iter().map(Queued::new).collect(),
@@ -145,22 +146,22 @@ impl Moves {
     }
 
     /// Drops the queued tasks. The following steps cancel the running moves.
-    pub fn stop(&mut self) {
+    pub(crate) fn stop(&mut self) {
         self.is_stopping = true;
         self.queue.clear();
     }
 
-    pub fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.queue.is_empty() && self.active.is_empty()
     }
 
     /// Returns the number of queued tasks and the number of active tasks.
-    pub fn unfinished(&self) -> (usize, usize) {
+    pub(crate) fn unfinished(&self) -> (usize, usize) {
         (self.queue.len(), self.active.len())
     }
 
     /// Returns the partitions that the next view must include: the active ones, and those that may start.
-    pub fn watched(&self, now_ms: u64) -> BTreeSet<TopicPartition> {
+    pub(crate) fn watched(&self, now_ms: u64) -> BTreeSet<TopicPartition> {
         let mut watched: BTreeSet<_> = self.active.keys().cloned().collect();
         let mut slots = self.slots();
         for Queued { task, wait, differs_since_ms, .. } in self.queue.iter().filter(|it| it.not_before_ms <= now_ms) {
@@ -176,7 +177,7 @@ impl Moves {
         watched
     }
 
-    pub fn step(&mut self, view: &View, now_ms: u64) -> Actions {
+    pub(crate) fn step(&mut self, view: &View, now_ms: u64) -> Actions {
         let mut actions = Actions::default();
         self.record_progress(view, now_ms);
         self.adopt(view, now_ms);
@@ -205,7 +206,7 @@ impl Moves {
     }
 
     /// Handles the controller's response to the reassignments of a round.
-    pub fn on_response(&mut self, actions: &Actions, failures: &BTreeMap<TopicPartition, Error>) {
+    pub(crate) fn on_response(&mut self, actions: &Actions, failures: &BTreeMap<TopicPartition, Error>) {
         for partition in actions.assign.keys() {
             match failures.get(partition) {
                 None => self.active.get_mut(partition).into_iter().for_each(Active::accepted),
@@ -218,11 +219,11 @@ impl Moves {
         }
     }
 
-    pub fn throttled(&self) -> BTreeSet<Throttled> {
+    pub(crate) fn throttled(&self) -> BTreeSet<Throttled> {
         self.active.values().flat_map(Active::throttled).collect()
     }
 
-    pub fn waits(&self) -> BTreeMap<Wait, Vec<&TopicPartition>> {
+    pub(crate) fn waits(&self) -> BTreeMap<Wait, Vec<&TopicPartition>> {
         let mut waits: BTreeMap<Wait, Vec<&TopicPartition>> = BTreeMap::new();
         let active = self.active.iter().filter_map(|(partition, it)| Some((it.wait()?, partition)));
         let queued = self.queue.iter().filter_map(|it| Some((it.wait?.0, &it.task.partition)));
@@ -232,7 +233,7 @@ impl Moves {
         waits
     }
 
-    pub fn progress(&self) -> Progress {
+    pub(crate) fn progress(&self) -> Progress {
         let mut progress = self.progress;
         for active in self.active.values().filter(|it| it.is_copying()) {
             let copied = self.copied.get(&active.task.partition).map_or(0, |sizes| sizes.values().sum::<u64>());
@@ -247,7 +248,7 @@ impl Moves {
         progress
     }
 
-    pub fn skipped(&self) -> &BTreeMap<TopicPartition, SkipReason> {
+    pub(crate) fn skipped(&self) -> &BTreeMap<TopicPartition, SkipReason> {
         &self.skipped
     }
 

@@ -8,7 +8,7 @@ use std::fmt;
 
 /// Reassigns a partition and then elects its preferred leader. If `from` equals `to`, only the election remains.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Task {
+pub(crate) struct Task {
     pub partition: TopicPartition,
     pub topic_id: Uuid,
     /// The current replicas, or the target of a running reassignment.
@@ -21,24 +21,24 @@ pub struct Task {
 }
 
 impl Task {
-    pub fn adding(&self) -> impl Iterator<Item = i32> {
+    pub(crate) fn adding(&self) -> impl Iterator<Item = i32> {
         self.to.iter().copied().filter(|id| !self.from.contains(id))
     }
 
     /// Whether the task adds a replica, and therefore copies data.
-    pub fn copies(&self) -> bool {
+    pub(crate) fn copies(&self) -> bool {
         self.adding().next().is_some()
     }
 
-    pub fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         self.size_bytes * self.adding().count() as u64
     }
 }
 
-pub type Sizes = BTreeMap<TopicPartition, BTreeMap<i32, u64>>;
+pub(crate) type Sizes = BTreeMap<TopicPartition, BTreeMap<i32, u64>>;
 
 #[derive(Clone, Debug, Default)]
-pub struct View {
+pub(crate) struct View {
     pub live: BTreeSet<i32>,
     /// All running reassignments in the cluster.
     pub reassignments: BTreeMap<TopicPartition, Reassignment>,
@@ -52,25 +52,25 @@ pub struct View {
 
 impl View {
     /// Returns the partitions whose reassignment was started by a run of this command.
-    pub fn marked_reassignments(&self) -> impl Iterator<Item = &TopicPartition> {
+    pub(crate) fn marked_reassignments(&self) -> impl Iterator<Item = &TopicPartition> {
         let is_marked = |(partition, it): &(&TopicPartition, &Reassignment)| {
             !it.adding.is_empty() && it.adding.iter().all(|id| self.marked.contains(&((*partition).clone(), *id)))
         };
         self.reassignments.iter().filter(is_marked).map(|(partition, _)| partition)
     }
 
-    pub fn size(&self, partition: &TopicPartition, broker: i32) -> Option<u64> {
+    pub(crate) fn size(&self, partition: &TopicPartition, broker: i32) -> Option<u64> {
         self.sizes.get(partition)?.get(&broker).copied()
     }
 
     /// Returns the total size of these replicas, or `None` if no broker has reported one.
-    pub fn copied(&self, partition: &TopicPartition, brokers: &[i32]) -> Option<u64> {
+    pub(crate) fn copied(&self, partition: &TopicPartition, brokers: &[i32]) -> Option<u64> {
         brokers.iter().filter_map(|id| self.size(partition, *id)).reduce(u64::saturating_add)
     }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PartitionState {
+pub(crate) struct PartitionState {
     pub topic_id: Uuid,
     pub leader: Option<i32>,
     pub replicas: Vec<i32>,
@@ -79,19 +79,19 @@ pub struct PartitionState {
 
 impl PartitionState {
     /// Whether the preferred leader is alive and in the ISR, but is not the current leader.
-    pub fn can_elect(&self, live: &BTreeSet<i32>) -> bool {
+    pub(crate) fn can_elect(&self, live: &BTreeSet<i32>) -> bool {
         self.replicas.first().is_some_and(|id| self.leader != Some(*id) && self.isr.contains(id) && live.contains(id))
     }
 }
 
 /// Returns the target replicas of a reassignment.
-pub fn target_of(reassignment: &Reassignment) -> Vec<i32> {
+pub(crate) fn target_of(reassignment: &Reassignment) -> Vec<i32> {
     reassignment.replicas.iter().copied().filter(|id| !reassignment.removing.contains(id)).collect()
 }
 
 /// Why a move makes no progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Wait {
+pub(crate) enum Wait {
     NoLeader,
     BrokerDown(i32),
     Reassignment,

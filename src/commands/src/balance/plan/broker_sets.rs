@@ -10,29 +10,29 @@ pub(super) struct BrokerSets {
 
 impl BrokerSets {
     /// Creates `count` empty sets.
-    pub fn new(count: usize, broker_count: usize) -> BrokerSets {
+    pub(super) fn new(count: usize, broker_count: usize) -> BrokerSets {
         let width = width(broker_count);
         BrokerSets { words: vec![0; count * width], width }
     }
 
     /// Appends an empty set.
-    pub fn push(&mut self) {
+    pub(super) fn push(&mut self) {
         self.words.resize(self.words.len() + self.width, 0);
     }
 
-    pub fn clear(&mut self) {
+    pub(super) fn clear(&mut self) {
         self.words.clear();
     }
 
-    pub fn get(&self, set: usize) -> &[u64] {
+    pub(super) fn get(&self, set: usize) -> &[u64] {
         &self.words[set * self.width..][..self.width]
     }
 
-    pub fn insert(&mut self, set: usize, broker: usize) {
+    pub(super) fn insert(&mut self, set: usize, broker: usize) {
         self.words[set * self.width + broker / 64] |= 1 << (broker % 64);
     }
 
-    pub fn remove(&mut self, set: usize, broker: usize) {
+    pub(super) fn remove(&mut self, set: usize, broker: usize) {
         remove(&mut self.words[set * self.width..], broker);
     }
 }

@@ -43,7 +43,7 @@ fn is_open(broker: &Broker) -> bool {
 }
 
 impl<'a> Cluster<'a> {
-    pub fn new(brokers: &[Broker], partitions: &'a [Partition], policy: Policy) -> Cluster<'a> {
+    pub(super) fn new(brokers: &[Broker], partitions: &'a [Partition], policy: Policy) -> Cluster<'a> {
         let mut by_id: BTreeMap<i32, Broker> = brokers.iter().map(|broker| (broker.id, broker.clone())).collect();
         for &id in partitions.iter().flat_map(|partition| &partition.replicas) {
             by_id.entry(id).or_insert_with(|| Broker { id, ..Broker::default() });
@@ -74,11 +74,11 @@ impl<'a> Cluster<'a> {
     /// Whether the plan tries to spread partitions over more racks. It does not if only some brokers have a rack, which
     /// means that a setting was forgotten or racks are being introduced. Otherwise a broker whose rack differs from all
     /// others would get a replica of every partition.
-    pub fn improves_racks(&self) -> bool {
+    pub(crate) fn improves_racks(&self) -> bool {
         self.has_racks && self.without_rack.is_empty()
     }
 
-    pub fn replica_layout(&self, disk_percent_max: u8) -> Layout {
+    pub(crate) fn replica_layout(&self, disk_percent_max: u8) -> Layout {
         let headroom = |disk: Disk| {
             let used_bytes = i128::from(disk.total_bytes.saturating_sub(disk.free_bytes));
             i128::from(disk.total_bytes) * i128::from(disk_percent_max.min(100)) / 100 - used_bytes
@@ -104,7 +104,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Returns the layout of the preferred leaders, given the new replica lists.
-    pub fn leader_layout(&self, lists: &[Vec<usize>]) -> Layout {
+    pub(crate) fn leader_layout(&self, lists: &[Vec<usize>]) -> Layout {
         let mut layout =
             self.layout(vec![0; self.brokers.len()], Headroom::new(vec![None; self.brokers.len()], vec![0]));
         for (IndexedPartition { given, topic, replicas, .. }, list) in self.partitions.iter().zip(lists) {
@@ -134,7 +134,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Returns a partition's brokers in the layout. Replicas that do not move keep their position in the list.
-    pub fn replica_list(&self, layout: &Layout, partition: usize) -> Vec<usize> {
+    pub(crate) fn replica_list(&self, layout: &Layout, partition: usize) -> Vec<usize> {
         let after = layout.replicas_of(partition);
         let mut new = after.iter().filter(|replica| replica.is_new).map(|replica| replica.broker);
         let stays = |broker: usize| after.iter().any(|replica| replica.broker == broker);
@@ -143,7 +143,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Reports the partition's unmet goals. Precondition: every replica that can leave a drained broker has left it.
-    pub fn add_problems(&self, layout: &Layout, partition: usize, problems: &mut Vec<Problem>) {
+    pub(crate) fn add_problems(&self, layout: &Layout, partition: usize, problems: &mut Vec<Problem>) {
         let IndexedPartition { position, given, replicas: before, .. } = &self.partitions[partition];
         let after = layout.replicas_of(partition);
         let mut add = |unmet, reason| {
@@ -185,7 +185,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Whether the policy accepts the number of racks that the partition would span on the brokers `after`.
-    pub fn has_enough_racks(&self, partition: usize, after: impl Iterator<Item = usize>) -> bool {
+    pub(crate) fn has_enough_racks(&self, partition: usize, after: impl Iterator<Item = usize>) -> bool {
         let before = self.partitions[partition].replicas.iter().copied();
         self.allows_fewer_racks || self.racks(after).len() >= self.racks(before).len()
     }
@@ -194,7 +194,7 @@ impl<'a> Cluster<'a> {
         brokers.map(|broker| self.rack_of[broker]).collect()
     }
 
-    pub fn known_racks(&self, brokers: impl Iterator<Item = usize>) -> BTreeSet<usize> {
+    pub(crate) fn known_racks(&self, brokers: impl Iterator<Item = usize>) -> BTreeSet<usize> {
         self.racks(brokers.filter(|&broker| !self.has_unknown_rack(broker)))
     }
 }

@@ -94,13 +94,13 @@ struct Step {
 impl Label {
     /// After [`Network::saturate`]: whether a node that still has an excess has a path to this one. If no
     /// deficit is left, all nodes count as reached.
-    pub fn is_reached(&self) -> bool {
+    pub(crate) fn is_reached(&self) -> bool {
         self.depth != UNREACHED
     }
 }
 
 impl<'a> Network<'a> {
-    pub fn new(layout: &'a mut Layout) -> Network<'a> {
+    pub(super) fn new(layout: &'a mut Layout) -> Network<'a> {
         let root = layout.broker_count();
         let topic_count = layout.partitions.last().map_or(0, |last| last.topic + 1);
         let mut network = Network {
@@ -138,16 +138,16 @@ impl<'a> Network<'a> {
         }
     }
 
-    pub fn root(&self) -> usize {
+    pub(super) fn root(&self) -> usize {
         self.layout.broker_count()
     }
 
-    pub fn topic_count(&self) -> usize {
+    pub(super) fn topic_count(&self) -> usize {
         self.cells.len()
     }
 
     /// Returns the cell, which is created if it is missing.
-    pub fn ensure_cell(&mut self, topic: usize, broker: usize) -> usize {
+    pub(crate) fn ensure_cell(&mut self, topic: usize, broker: usize) -> usize {
         let cells = &mut self.cells[topic];
         match cells.binary_search_by_key(&broker, |&(broker, _)| broker) {
             Ok(found) => cells[found].1,
@@ -165,7 +165,7 @@ impl<'a> Network<'a> {
     }
 
     /// Adds the replica to the counts of `cell` and its broker, and subtracts it from those of its previous cell.
-    pub fn count_in(&mut self, replica: usize, cell: usize) {
+    pub(crate) fn count_in(&mut self, replica: usize, cell: usize) {
         if let Some(former) = self.cell_of_replica[replica].replace(cell) {
             let broker = self.nodes[former].parent;
             self.nodes[former].count -= 1;
@@ -178,7 +178,7 @@ impl<'a> Network<'a> {
 
     /// Lists the movable replicas of each cell and the cells of each broker, ordered by [`Layout::move_order`]. After
     /// calling `count_in`, call this before `saturate`.
-    pub fn list_replicas(&mut self) {
+    pub(crate) fn list_replicas(&mut self) {
         let root = self.root();
         let layout = &*self.layout;
         self.nodes[root + 1..].iter_mut().for_each(|cell| cell.below.clear());
@@ -200,7 +200,7 @@ impl<'a> Network<'a> {
 
     /// Sends the maximum flow from nodes with an excess to nodes with a deficit. Returns false if the work budget runs
     /// out, or if paths remain whose steps fit on the disks individually but not together.
-    pub fn saturate(&mut self) -> bool {
+    pub(crate) fn saturate(&mut self) -> bool {
         // The first phase takes only the shortest paths, which use the preferred replicas.
         let mut reach = Reach::NearestDeficits;
         while let Some(Phase { layers, mut deficit }) = self.measure_depths(reach) {

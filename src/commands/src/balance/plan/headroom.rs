@@ -21,7 +21,7 @@ pub(super) struct Headroom {
 }
 
 impl Headroom {
-    pub fn new(bytes: Vec<Option<i128>>, mut sizes: Vec<u64>) -> Headroom {
+    pub(super) fn new(bytes: Vec<Option<i128>>, mut sizes: Vec<u64>) -> Headroom {
         sizes.sort_unstable();
         let mut steps: Vec<u64> = sizes.iter().copied().step_by(sizes.len() / STEPS + 1).collect();
         steps.dedup();
@@ -37,25 +37,25 @@ impl Headroom {
     }
 
     /// Whether the broker accepts new replicas, regardless of disk space.
-    pub fn is_open(&self, broker: usize) -> bool {
+    pub(crate) fn is_open(&self, broker: usize) -> bool {
         self.bytes[broker].is_some()
     }
 
-    pub fn has_open_broker(&self) -> bool {
+    pub(crate) fn has_open_broker(&self) -> bool {
         self.has_open_broker
     }
 
-    pub fn fits(&self, broker: usize, size_bytes: u64) -> bool {
+    pub(crate) fn fits(&self, broker: usize, size_bytes: u64) -> bool {
         self.bytes[broker].is_some_and(|headroom| headroom >= i128::from(size_bytes))
     }
 
     /// Returns a superset of the brokers that have space for this size. Precondition: the size was passed to `new`.
-    pub fn may_fit(&self, size_bytes: u64) -> &[u64] {
+    pub(crate) fn may_fit(&self, size_bytes: u64) -> &[u64] {
         self.fitting.get(self.steps.partition_point(|&step| step <= size_bytes) - 1)
     }
 
     /// Reserves space for a planned copy, or releases it if `bytes` is negative.
-    pub fn reserve(&mut self, broker: usize, bytes: i128) {
+    pub(super) fn reserve(&mut self, broker: usize, bytes: i128) {
         let before = self.steps_fitting(broker);
         self.bytes[broker] = self.bytes[broker].map(|headroom| headroom - bytes);
         let after = self.steps_fitting(broker);

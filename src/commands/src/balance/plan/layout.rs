@@ -54,7 +54,7 @@ pub(super) struct Choice {
 
 impl Layout {
     /// Creates a layout without partitions.
-    pub fn new(rack_of: Vec<usize>, is_counted: Vec<bool>, headroom: Headroom) -> Layout {
+    pub(super) fn new(rack_of: Vec<usize>, is_counted: Vec<bool>, headroom: Headroom) -> Layout {
         let mut racks = BrokerSets::new(rack_of.iter().max().map_or(0, |last| last + 1), rack_of.len());
         for (broker, &rack) in rack_of.iter().enumerate() {
             racks.insert(rack, broker);
@@ -71,7 +71,7 @@ impl Layout {
     }
 
     /// Adds a partition. Each of `replicas` is a broker, and whether the replica is pinned to it.
-    pub fn push(
+    pub(super) fn push(
         &mut self,
         topic: usize,
         size_bytes: u64,
@@ -94,24 +94,24 @@ impl Layout {
         }
     }
 
-    pub fn broker_count(&self) -> usize {
+    pub(crate) fn broker_count(&self) -> usize {
         self.rack_of.len()
     }
 
-    pub fn partition_of(&self, replica: usize) -> &PartitionEntry {
+    pub(crate) fn partition_of(&self, replica: usize) -> &PartitionEntry {
         &self.partitions[self.replicas[replica].partition]
     }
 
-    pub fn replicas_of(&self, partition: usize) -> &[Replica] {
+    pub(crate) fn replicas_of(&self, partition: usize) -> &[Replica] {
         &self.replicas[self.partitions[partition].replicas.clone()]
     }
 
-    pub fn choices_of(&self, replica: usize) -> &[Choice] {
+    pub(crate) fn choices_of(&self, replica: usize) -> &[Choice] {
         &self.choices[self.partition_of(replica).choices.clone()]
     }
 
     /// The sort key for choosing a replica to move: new replicas come first, then small ones, then followers.
-    pub fn move_order(&self, replica: usize) -> (bool, u64, bool) {
+    pub(crate) fn move_order(&self, replica: usize) -> (bool, u64, bool) {
         let partition = self.partition_of(replica);
         (!self.replicas[replica].is_new, partition.size_bytes, replica == partition.replicas.start)
     }
@@ -123,7 +123,7 @@ impl Layout {
     }
 
     /// Whether the replica can move to `broker`, and would share that rack with exactly `neighbours` other replicas.
-    pub fn can_move(&self, replica: usize, broker: usize, neighbours: usize) -> bool {
+    pub(super) fn can_move(&self, replica: usize, broker: usize, neighbours: usize) -> bool {
         self.replicas_of(self.replicas[replica].partition).iter().all(|other| other.broker != broker)
             && self.neighbours_at(replica, broker) == neighbours
             && (self.choices_of(replica).iter().any(|choice| choice.broker == broker)
@@ -131,12 +131,12 @@ impl Layout {
     }
 
     /// Whether the replica can move to `broker` without changing how evenly its partition is spread over racks.
-    pub fn can_shift(&self, replica: usize, broker: usize) -> bool {
+    pub(crate) fn can_shift(&self, replica: usize, broker: usize) -> bool {
         self.can_move(replica, broker, self.replicas[replica].neighbours)
     }
 
     /// Finds a broker for which [`Layout::can_move`] holds.
-    pub fn find_target(&self, replica: usize, neighbours: usize) -> Option<usize> {
+    pub(crate) fn find_target(&self, replica: usize, neighbours: usize) -> Option<usize> {
         let mut choices = self.choices_of(replica).iter().map(|choice| choice.broker);
         choices.find(|&broker| self.can_move(replica, broker, neighbours)).or_else(|| {
             let mut targets = vec![u64::MAX; broker_sets::width(self.broker_count())];
@@ -146,7 +146,7 @@ impl Layout {
     }
 
     /// Narrows `targets` to the brokers outside the partition's choices whose rack has `neighbours` other replicas.
-    pub fn keep_targets(&self, replica: usize, neighbours: usize, targets: &mut [u64]) {
+    pub(crate) fn keep_targets(&self, replica: usize, neighbours: usize, targets: &mut [u64]) {
         let partition = self.partition_of(replica);
         let own_rack = self.rack_of[self.replicas[replica].broker];
         let may_fit = self.headroom.may_fit(partition.size_bytes);
@@ -173,7 +173,7 @@ impl Layout {
     }
 
     /// Removes brokers from `targets` until one has disk space for the replica, and returns that one.
-    pub fn take_target(&self, replica: usize, targets: &mut [u64]) -> Option<usize> {
+    pub(crate) fn take_target(&self, replica: usize, targets: &mut [u64]) -> Option<usize> {
         // Each replica starts its search at a different broker. Otherwise a few brokers would share all their
         // partitions, and one of them would get the entire load of another that fails.
         let scattered = (replica as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
@@ -184,7 +184,7 @@ impl Layout {
     }
 
     /// Moves the replica to `broker`. Precondition: [`Layout::can_move`] allows the move.
-    pub fn move_to(&mut self, replica: usize, broker: usize) {
+    pub(crate) fn move_to(&mut self, replica: usize, broker: usize) {
         let before = self.replicas[replica];
         let is_new = self.choices_of(replica).iter().all(|choice| choice.broker != broker || choice.is_new);
         let PartitionEntry { size_bytes, replicas, .. } = self.partition_of(replica).clone();

@@ -59,7 +59,7 @@ pub struct Policy {
 
 /// A broker that is registered or appears in a replica list. One that is not passed to [`plan`] counts as dead.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Broker {
+pub(super) struct Broker {
     pub id: i32,
     pub rack: Option<String>,
     pub alive: bool,
@@ -73,14 +73,14 @@ pub struct Broker {
 
 /// The combined size of a broker's log directories that accept new replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Disk {
+pub(super) struct Disk {
     pub total_bytes: u64,
     /// The free space, minus the bytes that running reassignments have yet to copy.
     pub free_bytes: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Partition {
+pub(super) struct Partition {
     pub topic: String,
     pub index: i32,
     /// The current replicas, or the target of a running reassignment. The first is the preferred leader.
@@ -92,10 +92,10 @@ pub struct Partition {
 }
 
 /// The default limit for disk usage after all planned copies.
-pub const DISK_PERCENT_MAX_DEFAULT: u8 = 80;
+pub(crate) const DISK_PERCENT_MAX_DEFAULT: u8 = 80;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Plan {
+pub(crate) struct Plan {
     /// The changes, sorted by topic and index. They can be executed in any order.
     pub changes: Vec<Change>,
     /// The unmet goals, sorted by topic and index. A partition with a problem may also have a change, if part of the
@@ -106,7 +106,7 @@ pub struct Plan {
 
 /// Explains a part of the plan that is not evident from the brokers' totals.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Note {
+pub(super) enum Note {
     /// These brokers have no rack while others have one, so nothing is copied for the sake of racks.
     MixedRacks { without_rack: Vec<i32> },
     /// The number of copies that spread partitions over more racks and are not part of a drain.
@@ -116,7 +116,7 @@ pub enum Note {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
+pub(super) struct Change {
     /// The position in the `partitions` that [`plan`] was given.
     pub partition: usize,
     /// The target replicas, with the preferred leader first. If only the order changes, nothing is copied.
@@ -125,7 +125,7 @@ pub struct Change {
 
 /// A goal that the plan does not meet for one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Problem {
+pub(super) struct Problem {
     /// The position in the `partitions` that [`plan`] was given.
     pub partition: usize,
     pub unmet: Unmet,
@@ -133,7 +133,7 @@ pub struct Problem {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unmet {
+pub(super) enum Unmet {
     /// A replica stays on this broker, which was to be drained.
     Drain(i32),
     /// The replicas are in fewer racks than they could be, or than they were before the drain.
@@ -142,7 +142,7 @@ pub enum Unmet {
 
 /// Why a goal is not met. `Display` starts in lower case and has no final full stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reason {
+pub(super) enum Reason {
     /// The partition has no leader to copy from.
     NoLiveReplica,
     /// Every broker that takes new replicas already has a replica of this partition.
@@ -181,7 +181,7 @@ impl std::fmt::Display for Reason {
 const LEADER_EFFORT_MAX: usize = 1_000_000;
 
 /// Plans the changes. The order of `brokers` and of `partitions` has no effect.
-pub fn plan(brokers: &[Broker], partitions: &[Partition], disk_percent_max: u8, policy: Policy) -> Plan {
+pub(crate) fn plan(brokers: &[Broker], partitions: &[Partition], disk_percent_max: u8, policy: Policy) -> Plan {
     let cluster = Cluster::new(brokers, partitions, policy);
     let mut replicas = cluster.replica_layout(disk_percent_max);
     required::apply(&mut replicas, &cluster);

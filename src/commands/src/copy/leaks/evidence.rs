@@ -7,7 +7,7 @@ const RECENT_MAX: usize = 64;
 
 /// What a search has seen. The numbers are hashes.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Clue {
+pub(crate) enum Clue {
     Certain,
     /// The next `Certain` is a value that most records of its masked field have.
     Constant,
@@ -23,7 +23,7 @@ pub enum Clue {
 }
 
 #[derive(Default)]
-pub struct Evidence {
+pub(crate) struct Evidence {
     matches: Records,
     certain: Records,
     words: Records,
@@ -54,7 +54,7 @@ impl Records {
 
 impl Evidence {
     /// `record` counts from 1.
-    pub fn add(&mut self, clue: Clue, record: u64) {
+    pub(crate) fn add(&mut self, clue: Clue, record: u64) {
         if !matches!(clue, Clue::AnyWord | Clue::Neighbour(_) | Clue::Constant) {
             self.matches.add(record);
         }
@@ -92,12 +92,12 @@ impl Evidence {
     }
 
     /// Whether only constants were found.
-    pub fn is_constant(&self) -> bool {
+    pub(crate) fn is_constant(&self) -> bool {
         self.varying == 0 && self.matches.count == self.certain.count
     }
 
     /// Returns the number of records with a leak. `pairs` is the number of masked ids times that of records.
-    pub fn leaks(&self, pairs: u64) -> u64 {
+    pub(crate) fn leaks(&self, pairs: u64) -> u64 {
         let is_improbable = !self.has_neighbours && pairs.max(1).saturating_mul(1_000_000) < 10u64.pow(self.digits_max);
         let has_ids = self.lead >= LEAD_MIN || is_improbable;
         let has_words = self.distinct_words >= DISTINCT_WORDS_MIN && 2 * self.words.count >= self.any_words.count;

@@ -4,7 +4,7 @@ use regex::Regex;
 use std::net::IpAddr;
 use std::sync::LazyLock;
 
-pub const WORD_BYTES_MIN: usize = 6;
+pub(crate) const WORD_BYTES_MIN: usize = 6;
 const CODE_BYTES_MIN: usize = 8;
 /// From this length, two sets of millions of random numbers are unlikely to share one.
 const UNIQUE_DIGITS_MIN: usize = 15;
@@ -13,7 +13,7 @@ const FORMATTED_DIGITS_MIN: usize = 9;
 const SENTENCE_BYTES_MIN: usize = 32;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Kind {
+pub(super) enum Kind {
     /// An email address, a UUID, or a phone or card number. One match is a leak.
     Unique,
     /// A full name, a street or an IP address. One match is a leak, unless the value is common.
@@ -48,7 +48,7 @@ static COMMON: LazyLock<Regex> = LazyLock::new(|| {
 
 /// What the name of a masked field suggests. A few records cannot show whether "Costa Rica" is a person.
 #[derive(Clone, Copy, Default, PartialEq)]
-pub enum Hint {
+pub(super) enum Hint {
     Name,
     /// Many people and companies share one, even if it has several words.
     PartOfName,
@@ -58,7 +58,7 @@ pub enum Hint {
 }
 
 impl Hint {
-    pub fn of(field: &str) -> Hint {
+    pub(super) fn of(field: &str) -> Hint {
         const CATEGORIES: &str = "country city state region province status type category currency language zone agent";
         let field = field.to_ascii_lowercase();
         let stem = field.trim_end_matches("name").trim_end_matches(['_', '-']);
@@ -75,7 +75,7 @@ impl Hint {
 
 impl Kind {
     /// Returns `None` for a value that is too short or too common. `lower` is `text` in lower case.
-    pub fn of(text: &str, lower: &str, hint: Hint) -> Option<Kind> {
+    pub(super) fn of(text: &str, lower: &str, hint: Hint) -> Option<Kind> {
         if lower.len() < WORD_BYTES_MIN || lower.contains('\0') || COMMON.is_match(lower) {
             return None;
         }
@@ -100,12 +100,12 @@ impl Kind {
     }
 }
 
-pub fn is_id(text: &[u8]) -> bool {
+pub(super) fn is_id(text: &[u8]) -> bool {
     (CODE_BYTES_MIN..UNIQUE_DIGITS_MIN).contains(&text.len()) && text.iter().all(u8::is_ascii_hexdigit)
 }
 
 /// Whether a programmer could have chosen `name`, unlike most keys of a map.
-pub fn is_identifier(name: &str) -> bool {
+pub(crate) fn is_identifier(name: &str) -> bool {
     let name = name.trim_start_matches(['@', '$', '_']);
     name.len() <= 64
         && name.starts_with(char::is_alphabetic)

@@ -21,8 +21,8 @@ mod search;
 #[cfg(test)]
 mod tests;
 
-pub use originals::{Masked, Originals};
-pub use report::Problem;
+pub(super) use originals::{Masked, Originals};
+pub(super) use report::Problem;
 
 use super::catalog::{Version, VersionKey};
 use super::error::{CopyError, Result};
@@ -38,7 +38,7 @@ use std::path::Path;
 const STEP_BYTES: usize = 256 << 10;
 
 /// A copy that is complete except for `seed.yaml`.
-pub struct Contents<'a> {
+pub(super) struct Contents<'a> {
     pub root: &'a Path,
     /// Each topic's name and files.
     pub topics: &'a [(String, Vec<String>)],
@@ -47,7 +47,7 @@ pub struct Contents<'a> {
 }
 
 /// Returns the lines to print, and what the last line must warn about. `allowed` are the values of `--allow-readable`.
-pub async fn check(
+pub(super) async fn check(
     originals: &Originals,
     contents: Contents<'_>,
     allowed: &[String],

@@ -14,7 +14,7 @@ const NAME_BLOCKS: usize = 1 << 19;
 /// Further fields share one source for each mask.
 const SOURCES_MAX: usize = 200;
 /// A longer value is recognized by its beginning, which bounds the work for each byte of the copy.
-pub const COMPARED_BYTES_MAX: usize = 256;
+pub(crate) const COMPARED_BYTES_MAX: usize = 256;
 /// A field that repeats so few values is like an enum. There are about 250 countries.
 const CATEGORIES_MAX: u64 = 300;
 /// A value that occurs less often does not count as a constant.
@@ -22,7 +22,7 @@ const CONSTANT_COUNT_MIN: u16 = 10;
 
 /// A value that was masked. Numbers and UUIDs are given as text.
 #[derive(Clone, Copy)]
-pub struct Masked<'a> {
+pub(crate) struct Masked<'a> {
     /// The value of `--mask`.
     pub mask: &'a str,
     /// The innermost name of the field, if any.
@@ -31,7 +31,7 @@ pub struct Masked<'a> {
     pub replacement: &'a [u8],
 }
 
-pub struct Originals {
+pub(crate) struct Originals {
     /// The key is a hash. As bytes, it needs no padding.
     entries: HashMap<[u8; 8], Entry>,
     pub(super) entries_max: usize,
@@ -92,7 +92,7 @@ impl Default for Originals {
 }
 
 impl Originals {
-    pub fn add(&mut self, masked: Masked<'_>) {
+    pub(crate) fn add(&mut self, masked: Masked<'_>) {
         let index = self.source_index(masked.mask, masked.field);
         let (text, replacement) = (trimmed(masked.original), trimmed(masked.replacement));
         let lower = text.to_lowercase();

@@ -11,7 +11,7 @@ const LISTED_MAX: usize = 50;
 
 /// Why a copy may not be safe to share.
 #[derive(Debug, PartialEq)]
-pub enum Problem {
+pub(crate) enum Problem {
     Readable { places: usize },
     Partial,
 }
@@ -27,7 +27,7 @@ impl fmt::Display for Problem {
     }
 }
 
-pub struct Leak {
+pub(crate) struct Leak {
     /// The name for `--allow-readable`: `TOPIC:FIELD`, `@groups` or `@schemas`.
     name: String,
     place: String,
@@ -36,7 +36,7 @@ pub struct Leak {
 }
 
 impl Leak {
-    pub fn in_records(topic: &str, finding: &Finding) -> Leak {
+    pub(crate) fn in_records(topic: &str, finding: &Finding) -> Leak {
         let Finding { field: Field { part, path }, records, is_constant } = finding;
         let dotted = path.join(".");
         let (name, place) = match (part, path.is_empty()) {
@@ -65,7 +65,7 @@ impl Leak {
         }
     }
 
-    pub fn in_groups(count: usize) -> Option<Leak> {
+    pub(crate) fn in_groups(count: usize) -> Option<Leak> {
         (count > 0).then(|| Leak {
             name: "@groups".to_owned(),
             place: format!("the name or offset metadata of {}", counted(count, "group")),
@@ -74,7 +74,7 @@ impl Leak {
         })
     }
 
-    pub fn in_schemas(ids: &[i64]) -> Option<Leak> {
+    pub(crate) fn in_schemas(ids: &[i64]) -> Option<Leak> {
         (!ids.is_empty()).then(|| Leak {
             name: "@schemas".to_owned(),
             place: format!("{} (id {})", counted(ids.len(), "schema version"), some_of(ids)),
@@ -89,7 +89,7 @@ impl Leak {
     }
 }
 
-pub struct Report<'a> {
+pub(crate) struct Report<'a> {
     allowed: &'a [String],
     lines: Vec<String>,
     /// The places that repeat only constants. Most are harmless, so they share one line.
@@ -100,11 +100,11 @@ pub struct Report<'a> {
 }
 
 impl<'a> Report<'a> {
-    pub fn new(allowed: &'a [String]) -> Report<'a> {
+    pub(crate) fn new(allowed: &'a [String]) -> Report<'a> {
         Report { allowed, lines: Vec::new(), constants: Vec::new(), accepted: 0, rejected: 0, unparsed: 0 }
     }
 
-    pub fn add(&mut self, leak: Leak) {
+    pub(crate) fn add(&mut self, leak: Leak) {
         let is_allowed = self.allowed.iter().any(|it| leak.is_allowed_by(it));
         if leak.is_constant && !is_allowed && self.constants.len() < LISTED_MAX {
             return self.constants.push(leak.name);
@@ -123,14 +123,14 @@ impl<'a> Report<'a> {
         }
     }
 
-    pub fn problem(&self, originals: &Originals) -> Option<Problem> {
+    pub(crate) fn problem(&self, originals: &Originals) -> Option<Problem> {
         match self.rejected + self.constants.len() {
             0 => (originals.one_in() > 1 || self.unparsed > 0).then_some(Problem::Partial),
             places => Some(Problem::Readable { places }),
         }
     }
 
-    pub fn lines(self, originals: &Originals) -> Vec<String> {
+    pub(crate) fn lines(self, originals: &Originals) -> Vec<String> {
         let Report { mut lines, constants, accepted, rejected, unparsed, .. } = self;
         let unlisted = accepted + rejected - lines.len();
         if !constants.is_empty() {

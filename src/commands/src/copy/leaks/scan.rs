@@ -16,10 +16,10 @@ const PATH_BYTES_MAX: usize = 500;
 /// Deeper JSON inside strings is searched as text.
 const EMBEDDED_MAX: usize = 4;
 /// Stands for a name that may be data.
-pub const HIDDEN: &str = "*";
+pub(crate) const HIDDEN: &str = "*";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Part {
+pub(super) enum Part {
     Key,
     Value,
     /// The path begins with the header's name.
@@ -27,7 +27,7 @@ pub enum Part {
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Field {
+pub(super) struct Field {
     pub part: Part,
     /// Names that are safe to print.
     pub path: Vec<String>,
@@ -35,14 +35,14 @@ pub struct Field {
 
 /// A field with a leak.
 #[derive(Debug, PartialEq)]
-pub struct Finding {
+pub(super) struct Finding {
     pub field: Field,
     pub records: u64,
     /// Whether the field repeats only values that most masked records have.
     pub is_constant: bool,
 }
 
-pub struct Scan<'a> {
+pub(crate) struct Scan<'a> {
     originals: &'a Originals,
     fields: BTreeMap<Field, Evidence>,
     records: u64,
@@ -57,7 +57,7 @@ pub struct Scan<'a> {
 }
 
 impl<'a> Scan<'a> {
-    pub fn new(originals: &'a Originals) -> Scan<'a> {
+    pub(crate) fn new(originals: &'a Originals) -> Scan<'a> {
         Scan {
             originals,
             fields: BTreeMap::new(),
@@ -72,7 +72,7 @@ impl<'a> Scan<'a> {
     }
 
     /// Searches one line of a records file.
-    pub fn line(&mut self, line: &str) {
+    pub(crate) fn line(&mut self, line: &str) {
         self.records += 1;
         let Ok(record) = serde_json::from_str::<Value>(line) else {
             // A decoded record can exceed the parser's limits, as 1e999 does.
@@ -92,7 +92,7 @@ impl<'a> Scan<'a> {
         }
     }
 
-    pub fn finish(self) -> impl Iterator<Item = Finding> + use<> {
+    pub(crate) fn finish(self) -> impl Iterator<Item = Finding> + use<> {
         let pairs = self.originals.ids.saturating_mul(self.records);
         let finding = move |(field, it): (Field, Evidence)| Finding {
             field,
@@ -179,12 +179,12 @@ impl<'a> Scan<'a> {
 }
 
 /// Returns `name`, unless it may be or contain a masked value.
-pub fn shown<'a>(originals: &Originals, name: &'a str) -> &'a str {
+pub(super) fn shown<'a>(originals: &Originals, name: &'a str) -> &'a str {
     if originals.may_print(name) && !is_certain(originals, |search| search.text(name)) { name } else { HIDDEN }
 }
 
 /// Whether `run` finds a value of which one match is a leak.
-pub fn is_certain(originals: &Originals, run: impl FnOnce(&mut Search<'_>)) -> bool {
+pub(crate) fn is_certain(originals: &Originals, run: impl FnOnce(&mut Search<'_>)) -> bool {
     let mut is_found = false;
     run(&mut Search { originals, found: &mut |clue| is_found |= clue == Clue::Certain });
     is_found

@@ -6,14 +6,14 @@ use super::originals::{COMPARED_BYTES_MAX, Originals};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-pub struct Search<'a> {
+pub(crate) struct Search<'a> {
     pub originals: &'a Originals,
     pub found: &'a mut dyn FnMut(Clue),
 }
 
 impl Search<'_> {
     /// Searches the entire value of a field.
-    pub fn value(&mut self, text: &str) {
+    pub(crate) fn value(&mut self, text: &str) {
         self.text(text);
         if self.originals.has_words && text.len() < 32 {
             let lower = text.to_lowercase();
@@ -30,7 +30,7 @@ impl Search<'_> {
         }
     }
 
-    pub fn text(&mut self, text: &str) {
+    pub(crate) fn text(&mut self, text: &str) {
         if text.len() < WORD_BYTES_MIN {
             return;
         }
@@ -44,7 +44,7 @@ impl Search<'_> {
         }
     }
 
-    pub fn binary(&mut self, bytes: &[u8]) {
+    pub(crate) fn binary(&mut self, bytes: &[u8]) {
         if let Ok(int) = bytes.try_into() {
             self.text(&i32::from_be_bytes(int).to_string());
         } else if let Ok(long) = bytes.try_into() {

@@ -22,7 +22,7 @@ pub(super) struct Findings {
 
 impl Findings {
     /// Adds the `values` of a key or header, except for one occurrence of each that is `masked` there.
-    pub fn add_clear(&mut self, place: Place, mut values: Vec<Vec<u8>>, masked: &[Vec<u8>], has_fields: bool) {
+    pub(crate) fn add_clear(&mut self, place: Place, mut values: Vec<Vec<u8>>, masked: &[Vec<u8>], has_fields: bool) {
         let mut counts: HashMap<Vec<u8>, usize> = HashMap::new();
         for value in masked {
             *counts.entry(value.clone()).or_default() += 1;
@@ -38,7 +38,7 @@ impl Findings {
     }
 
     /// Returns the first key or header that equals or contains a masked value.
-    pub fn revealing(&self) -> Option<&Place> {
+    pub(crate) fn revealing(&self) -> Option<&Place> {
         let long = self.originals.iter().filter(|value| value.len() >= CONTAINED_BYTES_MIN);
         let mut sought: Vec<&[u8]> = long.map(|value| &value[..value.len().min(COMPARED_BYTES_MAX)]).collect();
         // If no entry begins with another one, a text can only begin with the last entry that does not sort after it.

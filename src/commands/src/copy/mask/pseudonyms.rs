@@ -23,11 +23,11 @@ pub(super) struct Pseudonyms {
 }
 
 impl Pseudonyms {
-    pub fn new(secret: &[u8]) -> Pseudonyms {
+    pub(super) fn new(secret: &[u8]) -> Pseudonyms {
         Pseudonyms { keyed: Hmac::new_from_slice(secret).expect("a key of HMAC may have any length"), salt: 0 }
     }
 
-    pub fn text(&self, value: &[u8]) -> String {
+    pub(super) fn text(&self, value: &[u8]) -> String {
         if value.is_empty() {
             return String::new();
         }
@@ -51,17 +51,17 @@ impl Pseudonyms {
     }
 
     /// Returns the pseudonym of text that has no particular form, whatever `value` looks like.
-    pub fn formless(&self, value: &[u8]) -> String {
+    pub(crate) fn formless(&self, value: &[u8]) -> String {
         hex(self.hash(&[b"text", value]))
     }
 
-    pub fn integer(&self, value: i128) -> i128 {
+    pub(crate) fn integer(&self, value: i128) -> i128 {
         numbers::magnitude(&|parts| self.hash(parts), value.unsigned_abs(), value < 0) as i128 * value.signum()
     }
 
     /// Replaces a pseudonym until it is in `range`, which keeps different values different. Precondition: the original
     /// is in `range`. The permutation returns to it, so this ends.
-    pub fn narrowed(&self, mut pseudonym: i64, range: &RangeInclusive<i64>) -> i64 {
+    pub(crate) fn narrowed(&self, mut pseudonym: i64, range: &RangeInclusive<i64>) -> i64 {
         while !range.contains(&pseudonym) {
             pseudonym = self.integer(pseudonym.into()) as i64;
         }
@@ -69,7 +69,7 @@ impl Pseudonyms {
     }
 
     /// Returns as many bytes as `value` has.
-    pub fn binary(&self, value: &[u8]) -> Vec<u8> {
+    pub(crate) fn binary(&self, value: &[u8]) -> Vec<u8> {
         if let Some(integer) = big_endian(value) {
             return self.integer(integer).to_be_bytes()[16 - value.len()..].to_vec();
         }
@@ -86,7 +86,7 @@ impl Pseudonyms {
     }
 
     /// Returns seconds since 1970, in a range that every client's date types can hold.
-    pub fn time(&self, nanos: i128) -> u32 {
+    pub(super) fn time(&self, nanos: i128) -> u32 {
         if self.salt > 0 {
             return self.hash(&[b"salted", &[self.salt], &nanos.to_be_bytes()]) as u32 >> 1;
         }

@@ -88,7 +88,7 @@ pub(crate) struct Report<'a>(pub Vec<(&'a str, &'a Tally)>);
 
 impl Report<'_> {
     /// Returns a line for each topic, with what its masks have matched.
-    pub fn topics(&self) -> Vec<String> {
+    pub(crate) fn topics(&self) -> Vec<String> {
         let line = |(topic, tally): &(&str, &Tally)| {
             let counts =
                 if tally.matches.is_empty() { "no mask applies".to_owned() } else { tally.counts().join(", ") };
@@ -98,7 +98,7 @@ impl Report<'_> {
     }
 
     /// Like [`Report::topics`], for `--mask-all`.
-    pub fn kept_by_topic(&self) -> Vec<String> {
+    pub(crate) fn kept_by_topic(&self) -> Vec<String> {
         let line = |(topic, tally): &(&str, &Tally)| {
             let kept = if tally.kept.is_empty() { "nothing".to_owned() } else { leaves(&tally.kept).join(", ") };
             let more = if tally.has_unlisted { ", and more" } else { "" };
@@ -109,19 +109,19 @@ impl Report<'_> {
     }
 
     /// Names the first kept fields of all topics.
-    pub fn kept(&self) -> Option<String> {
+    pub(crate) fn kept(&self) -> Option<String> {
         let all = BTreeSet::from_iter(self.0.iter().flat_map(|(_, tally)| leaves(&tally.kept)));
         let unlisted = self.0.iter().any(|(_, tally)| tally.has_unlisted).then_some("fields that are not listed");
         Some(shortened(all.into_iter().chain(unlisted), KEPT_PRINTED_MAX, ", ")).filter(|text| !text.is_empty())
     }
 
     /// Names the topics in which `--keep @value` has matched.
-    pub fn with_kept_values(&self) -> Option<String> {
+    pub(crate) fn with_kept_values(&self) -> Option<String> {
         self.named(|tally| tally.kept.contains_key(VALUE))
     }
 
     /// Returns a line for each mask, about the topics in which it has matched.
-    pub fn totals(&self) -> Vec<String> {
+    pub(crate) fn totals(&self) -> Vec<String> {
         let line = |mask: &String| {
             let count = |tally: &Tally| tally.matches.get(mask).copied().unwrap_or(0);
             let tallies = self.0.iter().map(|(_, tally)| tally).filter(|tally| count(tally) > 0);
@@ -133,12 +133,12 @@ impl Report<'_> {
     }
 
     /// Names the topics that have records, none of which a mask has matched.
-    pub fn untouched(&self) -> Option<String> {
+    pub(crate) fn untouched(&self) -> Option<String> {
         self.named(|tally| tally.records > 0 && !tally.has_matches())
     }
 
     /// Returns a line for each mask that has matched nothing in a topic in which others have.
-    pub fn misses(&self) -> Vec<String> {
+    pub(crate) fn misses(&self) -> Vec<String> {
         let line = |mask: &String| {
             let topics = self.named(|tally| tally.has_matches() && tally.matches.get(mask) == Some(&0))?;
             Some(format!("The mask {mask} matched nothing in {topics}. Check whether the data has another name there."))
@@ -146,7 +146,7 @@ impl Report<'_> {
         self.masks().into_iter().filter_map(line).collect()
     }
 
-    pub fn warnings(&self) -> Vec<String> {
+    pub(crate) fn warnings(&self) -> Vec<String> {
         let spellings = BTreeSet::from_iter(self.0.iter().flat_map(|(_, tally)| &tally.spellings));
         let spelling = |pair @ (mask, name): &(String, String)| {
             let topics = self.named(|tally| tally.spellings.contains(pair))?;
@@ -219,7 +219,7 @@ impl Report<'_> {
     }
 
     /// Names the topics that satisfy `condition`, if there are any.
-    pub fn named(&self, condition: impl Fn(&Tally) -> bool) -> Option<String> {
+    pub(crate) fn named(&self, condition: impl Fn(&Tally) -> bool) -> Option<String> {
         match &Vec::from_iter(self.0.iter().filter(|(_, tally)| condition(tally)).map(|(topic, _)| topic))[..] {
             [] => None,
             [topic] => Some(format!("topic {topic}")),

@@ -12,7 +12,7 @@ pub(super) struct Field {
 }
 
 impl Field {
-    pub fn parse(option: &str) -> Option<Field> {
+    pub(super) fn parse(option: &str) -> Option<Field> {
         let names = option.split('.').map(|name| (!name.is_empty()).then(|| name.to_owned())).collect::<Option<_>>()?;
         Some(Field { option: option.to_owned(), names })
     }
@@ -41,7 +41,7 @@ pub(super) struct Selection<'a> {
 
 impl<'a> Selection<'a> {
     /// `whole` is the mask that selects everything, if there is one.
-    pub fn new(fields: &'a [Field], whole: Option<&'a str>) -> Selection<'a> {
+    pub(super) fn new(fields: &'a [Field], whole: Option<&'a str>) -> Selection<'a> {
         let current = Level { mask: whole, ..Level::default() };
         Selection {
             fields,
@@ -53,12 +53,12 @@ impl<'a> Selection<'a> {
     }
 
     /// Returns the mask that selects the current position, and the name of the innermost field.
-    pub fn selected(&self) -> Option<(&'a str, &str)> {
+    pub(crate) fn selected(&self) -> Option<(&'a str, &str)> {
         Some((self.current.mask?, &self.current.name))
     }
 
     /// Descends into a field that is known by each of `names`.
-    pub fn enter(&mut self, names: &[&str]) {
+    pub(super) fn enter(&mut self, names: &[&str]) {
         let mut level = Level { mask: self.current.mask, ..Level::default() };
         let mut spellings = Vec::new();
         for name in names {
@@ -92,12 +92,12 @@ impl<'a> Selection<'a> {
         self.outer.push(std::mem::replace(&mut self.current, level));
     }
 
-    pub fn leave(&mut self) {
+    pub(crate) fn leave(&mut self) {
         self.current = self.outer.pop().unwrap_or_default();
     }
 
     /// Whether `text` has a piece of JSON with the last name of a field, such as a record quoted in an error message.
-    pub fn is_named_in(&self, text: &[u8]) -> bool {
+    pub(crate) fn is_named_in(&self, text: &[u8]) -> bool {
         let Some(start) = text.iter().position(|byte| *byte == b'{') else { return false };
         let text = String::from_utf8_lossy(&text[start..]);
         self.fields.iter().filter_map(|field| field.names.last()).any(|name| {

@@ -31,12 +31,12 @@ pub(super) struct Visitor<'a> {
 }
 
 impl<'a> Visitor<'a> {
-    pub fn new(pseudonyms: &'a Pseudonyms, fields: &'a [Field], whole: Option<&'a str>) -> Visitor<'a> {
+    pub(super) fn new(pseudonyms: &'a Pseudonyms, fields: &'a [Field], whole: Option<&'a str>) -> Visitor<'a> {
         Visitor::with(Some(pseudonyms), Selection::new(fields, whole))
     }
 
     /// Returns a visitor that collects all values in `originals`, without the cost of hashing them.
-    pub fn recording() -> Visitor<'a> {
+    pub(crate) fn recording() -> Visitor<'a> {
         Visitor::with(None, Selection::new(&[], Some("")))
     }
 
@@ -54,7 +54,7 @@ impl<'a> Visitor<'a> {
         }
     }
 
-    pub fn has_replaced_time(&self) -> bool {
+    pub(crate) fn has_replaced_time(&self) -> bool {
         let is_time = |text: &str| times::masked(text, |_| 0).is_some();
         self.has_typed_time || self.replaced.iter().any(|it| str::from_utf8(&it.original).is_ok_and(is_time))
     }

@@ -23,7 +23,7 @@ const TRANSACTIONS_FACTOR: &str = "transaction.state.log.replication.factor";
 const TRANSACTION_TIMEOUT_MAX: &str = "transaction.max.timeout.ms";
 
 #[derive(Debug)]
-pub struct Search<'a> {
+pub(crate) struct Search<'a> {
     pub config: &'a Config,
     pub timeout: Duration,
     pub gaps: &'a Gaps,
@@ -40,7 +40,7 @@ enum Identity {
 impl Search<'_> {
     /// Connects to each of `nodes`, and returns its state and connection. If an advertised address fails, it looks for
     /// that broker at the `bootstrap` addresses.
-    pub async fn find(&self, nodes: &[Node], bootstrap: &[Node]) -> Vec<(Broker, Option<Link>)> {
+    pub(crate) async fn find(&self, nodes: &[Node], bootstrap: &[Node]) -> Vec<(Broker, Option<Link>)> {
         let mut found = concurrently(nodes.iter().map(|node| self.at_advertised(node, nodes))).await;
         let Some((lost, _)) = nodes.iter().zip(&found).find(|(_, (_, link))| link.is_none()) else { return found };
         let spares = concurrently(bootstrap.iter().map(|address| self.at_bootstrap(address, lost.id, nodes))).await;
@@ -137,7 +137,7 @@ fn own_id_in(message: &str) -> Option<i32> {
 }
 
 /// Lists the fenced brokers, which requires Kafka 4.0. Older clusters reveal a dead broker only in replica lists.
-pub async fn fenced(link: &mut Link, gaps: &Gaps) -> BTreeSet<i32> {
+pub(crate) async fn fenced(link: &mut Link, gaps: &Gaps) -> BTreeSet<i32> {
     let request = DescribeClusterRequest::default().with_endpoint_type(1).with_include_fenced_brokers(true);
     let response = match link.send(&request, 2..=i16::MAX).await {
         Err(Cause::Unsupported(_)) => return BTreeSet::new(),
@@ -149,7 +149,7 @@ pub async fn fenced(link: &mut Link, gaps: &Gaps) -> BTreeSet<i32> {
     brokers.iter().filter(|it| it.is_fenced).map(|it| it.broker_id.0).collect()
 }
 
-pub async fn disks(link: &mut Link, id: i32, gaps: &Gaps) -> Vec<Disk> {
+pub(crate) async fn disks(link: &mut Link, id: i32, gaps: &Gaps) -> Vec<Disk> {
     // Before version 3, an empty list is the only sign of a denial.
     let why_empty = match link.version::<DescribeLogDirsRequest>(3..=i16::MAX) {
         Ok(_) => Cause::Unsupported("DescribeLogDirs".into()),

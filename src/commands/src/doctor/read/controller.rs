@@ -20,7 +20,7 @@ const CONFIRMATION_PAUSE: Duration = Duration::from_secs(2);
 
 /// Returns `None` if `node` cannot reach a controller. This uses a separate connection, because Kafka does not respond
 /// while its controllers are down.
-pub async fn quorum_from(node: &Node, config: &Config, timeout: Duration, gaps: &Gaps) -> Option<Quorum> {
+pub(crate) async fn quorum_from(node: &Node, config: &Config, timeout: Duration, gaps: &Gaps) -> Option<Quorum> {
     gaps.note("controller", "the cluster", confirmed(node, config, timeout).await).unwrap_or(Some(Quorum::default()))
 }
 

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 /// Maps a made-up group id or transactional id to each internal partition that a broker leads.
 type Ids = BTreeMap<String, i32>;
 
-pub async fn check_groups(link: &mut Link, broker: i32, snapshot: &Snapshot, gaps: &Gaps) {
+pub(crate) async fn check_groups(link: &mut Link, broker: i32, snapshot: &Snapshot, gaps: &Gaps) {
     let ids = led_by(broker, snapshot, OFFSETS_TOPIC);
     if ids.is_empty() {
         return;
@@ -31,7 +31,7 @@ pub async fn check_groups(link: &mut Link, broker: i32, snapshot: &Snapshot, gap
 }
 
 /// Returns whether the broker acts as coordinator for every partition of `__transaction_state` that it leads.
-pub async fn check_transactions(link: &mut Link, broker: i32, snapshot: &Snapshot, gaps: &Gaps) -> bool {
+pub(crate) async fn check_transactions(link: &mut Link, broker: i32, snapshot: &Snapshot, gaps: &Gaps) -> bool {
     let ids = led_by(broker, snapshot, TRANSACTIONS_TOPIC);
     // Without the permission every id would be denied, and that gap is already noted.
     if ids.is_empty() || !snapshot.visibility.has_all_transactional_ids {

@@ -19,7 +19,7 @@ struct Operations {
     topics: BTreeMap<String, i32>,
 }
 
-pub async fn explain(link: &mut Link, gaps: &Gaps) {
+pub(crate) async fn explain(link: &mut Link, gaps: &Gaps) {
     let mut operations = Operations::default();
     if gaps.has_denial(Permission::is_on_cluster) {
         operations.cluster = on_cluster(link).await;

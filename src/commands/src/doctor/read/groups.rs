@@ -17,7 +17,7 @@ const GROUPS_PER_REQUEST: usize = 100;
 const PERMISSION: Permission = Permission::DescribeGroup;
 
 #[derive(Debug)]
-pub struct Listed {
+pub(super) struct Listed {
     pub id: StrBytes,
     protocol: Protocol,
     /// Whether the group has no members. It is false if the broker is too old to report the group's state.
@@ -40,7 +40,7 @@ enum Protocol {
 type Results<T> = Vec<(String, i16, T)>;
 type Committed = BTreeMap<TopicPartition, i64>;
 
-pub async fn list(link: &mut Link, broker: i32, gaps: &Gaps) -> Vec<Listed> {
+pub(super) async fn list(link: &mut Link, broker: i32, gaps: &Gaps) -> Vec<Listed> {
     let response = link.send(&ListGroupsRequest::default(), ANY_VERSION).await;
     let groups = response.and_then(|it| Cause::check(it.error_code, Permission::DescribeCluster).map(|()| it.groups));
     let mut listed = Vec::new();
@@ -62,7 +62,7 @@ pub async fn list(link: &mut Link, broker: i32, gaps: &Gaps) -> Vec<Listed> {
 }
 
 /// Describes those of a broker's `groups` that are `wanted`.
-pub async fn describe(
+pub(super) async fn describe(
     link: &mut Link,
     groups: &[Listed],
     wanted: &BTreeSet<String>,
@@ -120,7 +120,7 @@ async fn describe_consumer(link: &mut Link, ids: &[StrBytes]) -> Result<Results<
 
 /// Fetches committed offsets. Empty groups are included, because a consumer with a manual assignment commits offsets
 /// without being a member.
-pub async fn committed(link: &mut Link, groups: &[Listed], gaps: &Gaps) -> Vec<(String, Committed)> {
+pub(crate) async fn committed(link: &mut Link, groups: &[Listed], gaps: &Gaps) -> Vec<(String, Committed)> {
     let ids = Vec::from_iter(groups.iter().filter(|it| it.protocol != Protocol::Other).map(|it| it.id.clone()));
     // Use version 8 or 9 if possible. Earlier ones (before Kafka 3.0) take only one group per request, and version 10
     // returns topic ids instead of names.

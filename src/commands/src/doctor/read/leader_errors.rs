@@ -11,20 +11,20 @@ use std::collections::BTreeSet;
 
 /// Collects the errors of one broker in one sample.
 #[derive(Debug)]
-pub struct LeaderErrors<'a> {
+pub(super) struct LeaderErrors<'a> {
     pub gaps: &'a Gaps,
     /// The partitions that returned KAFKA_STORAGE_ERROR.
     pub offline: BTreeSet<TopicPartition>,
 }
 
 impl<'a> LeaderErrors<'a> {
-    pub fn new(gaps: &'a Gaps) -> LeaderErrors<'a> {
+    pub(super) fn new(gaps: &'a Gaps) -> LeaderErrors<'a> {
         LeaderErrors { gaps, offline: BTreeSet::new() }
     }
 
     /// Records a partition's error code, and returns true if it is no error. `permission` is the one that the request
     /// needs.
-    pub fn note(&mut self, check: &'static str, partition: &TopicPartition, code: i16, permission: Permission) -> bool {
+    pub(super) fn note(&mut self, check: &'static str, partition: &TopicPartition, code: i16, permission: Permission) -> bool {
         if code == codes::KAFKA_STORAGE_ERROR {
             self.offline.insert(partition.clone());
             return false;

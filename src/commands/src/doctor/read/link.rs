@@ -18,10 +18,10 @@ const RESPONSE_TIMEOUTS: u32 = 3;
 /// The limit for all responses together, in the same unit. Otherwise a slow broker could take hours in a large cluster.
 const TOTAL_TIMEOUTS: u32 = 24;
 
-pub const ANY_VERSION: RangeInclusive<i16> = 0..=i16::MAX;
+pub(crate) const ANY_VERSION: RangeInclusive<i16> = 0..=i16::MAX;
 
 #[derive(Debug)]
-pub struct Link {
+pub(super) struct Link {
     session: Session,
     response_timeout: Duration,
     time_left: Duration,
@@ -30,7 +30,7 @@ pub struct Link {
 }
 
 impl Link {
-    pub async fn open(node: &Node, config: &Config, timeout: Duration) -> Result<Link, AddressFault> {
+    pub(super) async fn open(node: &Node, config: &Config, timeout: Duration) -> Result<Link, AddressFault> {
         let deadline = Instant::now() + timeout;
         let session = Session::secure(reach(node, timeout).await?, node, config, deadline).await;
         let session = session.map_err(|error| AddressFault::of_handshake(&error, timeout, deadline))?;
@@ -43,24 +43,24 @@ impl Link {
         })
     }
 
-    pub fn node(&self) -> &Node {
+    pub(super) fn node(&self) -> &Node {
         &self.session.node
     }
 
-    pub fn response_timeout(&self) -> Duration {
+    pub(crate) fn response_timeout(&self) -> Duration {
         self.response_timeout
     }
 
-    pub fn has_failed(&self) -> bool {
+    pub(super) fn has_failed(&self) -> bool {
         self.failure.is_some()
     }
 
-    pub fn has_timed_out(&self) -> bool {
+    pub(crate) fn has_timed_out(&self) -> bool {
         self.has_timed_out
     }
 
     /// Returns the highest of `versions` that both sides support.
-    pub fn version<R: Request>(&self, versions: RangeInclusive<i16>) -> Result<i16, Cause> {
+    pub(super) fn version<R: Request>(&self, versions: RangeInclusive<i16>) -> Result<i16, Cause> {
         self.session.version(R::KEY, &versions).map_err(|_| {
             let name = Api::of(R::KEY).map_or("a request", |api| api.name);
             Cause::Unsupported(match versions.start() {
@@ -70,7 +70,7 @@ impl Link {
         })
     }
 
-    pub async fn send<R: Request>(&mut self, request: &R, versions: RangeInclusive<i16>) -> Result<R::Response, Cause> {
+    pub(super) async fn send<R: Request>(&mut self, request: &R, versions: RangeInclusive<i16>) -> Result<R::Response, Cause> {
         if let Some(failure) = &self.failure {
             return Err(failure.clone());
         }
@@ -91,7 +91,7 @@ impl Link {
 }
 
 /// Runs futures concurrently, and returns their results in order. Unlike tasks, they may borrow.
-pub async fn concurrently<F: Future>(futures: impl IntoIterator<Item = F>) -> Vec<F::Output> {
+pub(crate) async fn concurrently<F: Future>(futures: impl IntoIterator<Item = F>) -> Vec<F::Output> {
     let mut running = Vec::from_iter(futures.into_iter().map(|future| (Box::pin(future), None)));
     poll_fn(|context| {
         for (future, output) in running.iter_mut().filter(|(_, output)| output.is_none()) {

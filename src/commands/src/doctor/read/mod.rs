@@ -36,7 +36,7 @@ const VIEW_COUNT: u32 = 7;
 
 /// Why the cluster cannot be checked at all.
 #[derive(Debug)]
-pub enum NoCluster {
+pub(crate) enum NoCluster {
     Unreached(Unreached),
     NoMetadata(Cause),
 }
@@ -55,7 +55,7 @@ impl fmt::Display for NoCluster {
 
 /// Reads the cluster, and keeps the broker connections open between the two samples.
 #[derive(Debug)]
-pub struct Reader<'a> {
+pub(crate) struct Reader<'a> {
     peers: Vec<Peer>,
     gaps: &'a Gaps,
 }
@@ -71,7 +71,7 @@ struct Peer {
 
 impl<'a> Reader<'a> {
     /// Reads everything but the second sample.
-    pub async fn start(
+    pub(crate) async fn start(
         config: &Config,
         timeout: Duration,
         gaps: &'a Gaps,
@@ -114,7 +114,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Follows the groups for `interval`, and then takes the second sample.
-    pub async fn watch(&mut self, snapshot: &mut Snapshot, interval: Duration) {
+    pub(crate) async fn watch(&mut self, snapshot: &mut Snapshot, interval: Duration) {
         let start = time::Instant::now();
         let watched = BTreeSet::from_iter(snapshot.groups.keys().cloned());
         let ignored = Gaps::default();
@@ -136,7 +136,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Finds out which denials are not caused by ACLs. Call it last. Without a working link, the check has failed anyway.
-    pub async fn explain_denials(&mut self) {
+    pub(crate) async fn explain_denials(&mut self) {
         if let Some(peer) = self.peers.iter_mut().min_by_key(|it| it.link.has_failed()) {
             denials::explain(&mut peer.link, self.gaps).await;
         }

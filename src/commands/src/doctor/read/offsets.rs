@@ -16,7 +16,7 @@ const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 
 /// Returns the offsets of the partitions. Precondition: `partitions` are sorted.
-pub async fn list(
+pub(super) async fn list(
     link: &mut Link,
     partitions: &[TopicPartition],
     errors: &mut LeaderErrors<'_>,

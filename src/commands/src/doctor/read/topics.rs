@@ -27,7 +27,7 @@ const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 type Reassignments = BTreeMap<TopicPartition, Vec<i32>>;
 
 /// Returns a snapshot with the topics, and the brokers' advertised addresses.
-pub async fn layout(
+pub(super) async fn layout(
     bootstrap_link: &mut Link,
     config: &Config,
     timeout: Duration,
@@ -66,7 +66,7 @@ pub async fn layout(
 }
 
 /// Fetches the metadata of the named topics, or with `None` of all topics. The request creates no topic.
-pub async fn metadata(link: &mut Link, topics: Option<&[&str]>) -> Result<MetadataResponse, Cause> {
+pub(super) async fn metadata(link: &mut Link, topics: Option<&[&str]>) -> Result<MetadataResponse, Cause> {
     let topic = |name: &&str| MetadataRequestTopic::default().with_name(Some(text(name).into()));
     let request = MetadataRequest::default().with_topics(topics.map(|names| names.iter().map(topic).collect()));
     // Before version 4 a client cannot turn auto-creation off.
@@ -76,7 +76,7 @@ pub async fn metadata(link: &mut Link, topics: Option<&[&str]>) -> Result<Metada
 
 /// Applies the moves of leaders between known brokers. After any other change the former leader is still asked, and its
 /// error is recorded.
-pub fn update_leaders(snapshot: &mut Snapshot, response: &MetadataResponse) {
+pub(crate) fn update_leaders(snapshot: &mut Snapshot, response: &MetadataResponse) {
     for topic in &response.topics {
         let Some(known) = topic.name.as_ref().and_then(|name| snapshot.topics.get_mut(name.as_str())) else { continue };
         for now in topic.partitions.iter().filter(|it| snapshot.brokers.contains_key(&it.leader_id.0)) {
@@ -131,7 +131,7 @@ async fn list_reassignments(
     Err(Cause::Failed("no controller responds".into()))
 }
 
-pub async fn read_settings(link: &mut Link, topics: &mut BTreeMap<String, Topic>, gaps: &Gaps) {
+pub(crate) async fn read_settings(link: &mut Link, topics: &mut BTreeMap<String, Topic>, gaps: &Gaps) {
     let names = Vec::from_iter(topics.keys().cloned());
     for chunk in names.chunks(TOPICS_PER_REQUEST) {
         let results =
@@ -156,7 +156,7 @@ pub async fn read_settings(link: &mut Link, topics: &mut BTreeMap<String, Topic>
     }
 }
 
-pub async fn describe_configs(
+pub(super) async fn describe_configs(
     link: &mut Link,
     kind: Kind,
     names: &[String],
@@ -171,6 +171,6 @@ pub async fn describe_configs(
     Ok(link.send(&DescribeConfigsRequest::default().with_resources(resources.collect()), ANY_VERSION).await?.results)
 }
 
-pub fn setting<T: FromStr>(result: &DescribeConfigsResult, key: &str) -> Option<T> {
+pub(super) fn setting<T: FromStr>(result: &DescribeConfigsResult, key: &str) -> Option<T> {
     result.configs.iter().find(|it| it.name.as_str() == key)?.value.as_deref()?.trim().to_lowercase().parse().ok()
 }

@@ -19,7 +19,7 @@ const UNFINISHED: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "Prep
 const PERMISSION: Permission = Permission::DescribeTransactionalId;
 
 /// Returns the open transactions of each partition. Precondition: `partitions` are sorted.
-pub async fn open_writes(
+pub(crate) async fn open_writes(
     link: &mut Link,
     partitions: &[TopicPartition],
     errors: &mut LeaderErrors<'_>,
@@ -53,7 +53,7 @@ pub async fn open_writes(
 
 /// Returns all unfinished transactions of this coordinator, or an error. A partial list would make the missing ones
 /// appear to hang.
-pub async fn unfinished(link: &mut Link) -> Result<BTreeMap<i64, Transaction>, Cause> {
+pub(crate) async fn unfinished(link: &mut Link) -> Result<BTreeMap<i64, Transaction>, Cause> {
     let request = ListTransactionsRequest::default().with_state_filters(UNFINISHED.map(text).into());
     let listed = link.send(&request, ANY_VERSION).await?;
     Cause::check(listed.error_code, PERMISSION)?;

@@ -11,11 +11,11 @@ use ottla_protocol::messages::DescribeTransactionsRequest;
 use std::collections::BTreeSet;
 
 /// A name that only a wildcard permission covers. It appears in the authorizer's log, so it identifies this command.
-pub const UNUSED_NAME: &str = "ottla-doctor-permission-check";
+pub(crate) const UNUSED_NAME: &str = "ottla-doctor-permission-check";
 /// The most unlisted topics to probe. One denial is enough evidence, and each adds a line to the authorizer's log.
 const NAMES_MAX: usize = 10;
 
-pub async fn check(link: &mut Link, snapshot: &Snapshot, gaps: &Gaps) -> Visibility {
+pub(super) async fn check(link: &mut Link, snapshot: &Snapshot, gaps: &Gaps) -> Visibility {
     if snapshot.has_no_authorizer() {
         return Visibility { has_all_topics: true, has_all_transactional_ids: true };
     }

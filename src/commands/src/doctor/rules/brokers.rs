@@ -5,7 +5,7 @@ use crate::doctor::snapshot::{AddressFault, Broker, Leader, Snapshot};
 use crate::words::counted;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub fn check(snapshot: &Snapshot) -> Vec<Finding> {
+pub(super) fn check(snapshot: &Snapshot) -> Vec<Finding> {
     let mut findings = Vec::from_iter(snapshot.brokers.iter().filter_map(|(id, broker)| address(*id, broker)));
     findings.extend(snapshot.without_controller.as_deref().map(no_controller));
     let mut replica_counts = BTreeMap::from_iter(snapshot.fenced.iter().map(|id| (*id, 0)));

@@ -8,13 +8,13 @@ use std::cmp::Reverse;
 const GIB: u64 = 1 << 30;
 const LARGEST_TOPICS: usize = 3;
 
-pub fn check(snapshot: &Snapshot) -> Vec<Finding> {
+pub(super) fn check(snapshot: &Snapshot) -> Vec<Finding> {
     let disks = snapshot.brokers.iter().flat_map(|(id, broker)| broker.disks.iter().map(|disk| (*id, disk)));
     disks.filter_map(|(id, disk)| filling(id, disk)).collect()
 }
 
 /// Whether a volume of the broker has so little disk space that this is a problem.
-pub fn is_nearly_full(id: i32, broker: &Broker) -> bool {
+pub(crate) fn is_nearly_full(id: i32, broker: &Broker) -> bool {
     broker.disks.iter().filter_map(|disk| filling(id, disk)).any(|it| it.severity == Severity::Problem)
 }
 

@@ -9,17 +9,17 @@ use std::time::Duration;
 
 /// The lag that still counts as caught up. A consumer that has read every record may not have committed past the final
 /// transaction marker.
-pub const MARKER_LAG: i64 = 1;
+pub(crate) const MARKER_LAG: i64 = 1;
 /// The default of `max.poll.interval.ms`. A healthy consumer may spend up to this long on one batch.
 const BATCH_TIME_MAX: Duration = Duration::from_secs(300);
 /// How long a Kafka Streams or Kafka Connect group must be watched before it can count as stuck. This exceeds their
 /// default commit intervals.
-pub const FRAMEWORK_COMMIT_TIME: Duration = Duration::from_secs(65);
+pub(crate) const FRAMEWORK_COMMIT_TIME: Duration = Duration::from_secs(65);
 /// The lowest number of rebalances that is reported. A single rebalance is normal, because every consumer restart
 /// causes one.
 const REBALANCES_MIN: usize = 2;
 
-pub fn check(snapshot: &Snapshot) -> Vec<Finding> {
+pub(super) fn check(snapshot: &Snapshot) -> Vec<Finding> {
     let findings = snapshot.groups.iter().flat_map(|(group, views)| {
         let stuck = stuck(snapshot, group, views).filter(|_| !may_commit_later(snapshot, views));
         [rebalancing(snapshot, group, views), stuck, idle(group, views)]
@@ -29,12 +29,12 @@ pub fn check(snapshot: &Snapshot) -> Vec<Finding> {
 
 /// Returns the Kafka Streams and Kafka Connect groups that look stuck, but were watched for less than their commit
 /// interval may be.
-pub fn undecided_groups(snapshot: &Snapshot) -> Vec<&str> {
+pub(crate) fn undecided_groups(snapshot: &Snapshot) -> Vec<&str> {
     let groups = snapshot.groups.iter().filter(|(_, views)| may_commit_later(snapshot, views));
     groups.filter(|(group, views)| stuck(snapshot, group, views).is_some()).map(|(group, _)| group.as_str()).collect()
 }
 
-pub fn has_candidates(snapshot: &Snapshot) -> bool {
+pub(crate) fn has_candidates(snapshot: &Snapshot) -> bool {
     snapshot.groups.iter().any(|(group, views)| {
         let committed = snapshot.first.committed.get(group);
         // Treat a missing offset as 0, because a group that rebalances in a loop may never have committed.
@@ -46,7 +46,7 @@ pub fn has_candidates(snapshot: &Snapshot) -> bool {
     })
 }
 
-pub fn has_members(snapshot: &Snapshot, group: &str) -> bool {
+pub(crate) fn has_members(snapshot: &Snapshot, group: &str) -> bool {
     snapshot.groups.get(group).and_then(|views| views.last()).is_some_and(|view| !view.members.is_empty())
 }
 
@@ -157,7 +157,7 @@ fn idle(group: &str, views: &[GroupView]) -> Option<Finding> {
 }
 
 /// Returns how many offsets a consumer at `committed` could still read, whatever its isolation level is.
-pub fn lag(committed: i64, offsets: &Offsets) -> i64 {
+pub(crate) fn lag(committed: i64, offsets: &Offsets) -> i64 {
     // A consumer that is past the last stable offset reads uncommitted records.
     let end = if committed > offsets.last_stable { offsets.high_watermark } else { offsets.last_stable };
     end.saturating_sub(committed.max(offsets.log_start))
@@ -167,7 +167,7 @@ fn severity(snapshot: &Snapshot) -> Severity {
     if snapshot.interval >= BATCH_TIME_MAX { Severity::Problem } else { Severity::Warning }
 }
 
-pub fn may_commit_later(snapshot: &Snapshot, views: &[GroupView]) -> bool {
+pub(crate) fn may_commit_later(snapshot: &Snapshot, views: &[GroupView]) -> bool {
     let is_kafka_connect =
         |view: &GroupView| view.members.iter().any(|it| it.client_id.starts_with("connector-consumer-"));
     snapshot.interval < FRAMEWORK_COMMIT_TIME
@@ -187,7 +187,7 @@ fn is_rebalancing(view: &GroupView) -> bool {
 }
 
 /// Whether the group is stable in both views, and no rebalance shows between them.
-pub fn is_unchanged(a: &GroupView, b: &GroupView) -> bool {
+pub(crate) fn is_unchanged(a: &GroupView, b: &GroupView) -> bool {
     is_stable(a) && is_stable(b) && a.epoch == b.epoch && member_ids(a) == member_ids(b)
 }
 
@@ -195,10 +195,10 @@ fn member_ids(view: &GroupView) -> BTreeSet<&str> {
     view.members.iter().map(|it| it.id.as_str()).collect()
 }
 
-pub fn assignment(member: &Member) -> &[TopicPartition] {
+pub(crate) fn assignment(member: &Member) -> &[TopicPartition] {
     member.assignment.as_deref().unwrap_or_default()
 }
 
-pub fn describe(member: &Member) -> String {
+pub(super) fn describe(member: &Member) -> String {
     format!("client {} at {}", member.client_id, member.host.trim_start_matches('/'))
 }

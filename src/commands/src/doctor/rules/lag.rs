@@ -19,7 +19,7 @@ const RATE_FRACTION_MIN: f64 = 0.9;
 /// A smaller growth of the lag says nothing about rates.
 const GROWTH_MIN: i64 = 10;
 
-pub fn check(snapshot: &Snapshot) -> Vec<Finding> {
+pub(super) fn check(snapshot: &Snapshot) -> Vec<Finding> {
     let findings = groups(snapshot).flat_map(|group| {
         let stopped = group.stopped().filter(|_| !group.may_run_unseen());
         let behind = group.falling_behind().filter(|_| !may_commit_later(snapshot, group.views));
@@ -29,7 +29,7 @@ pub fn check(snapshot: &Snapshot) -> Vec<Finding> {
 }
 
 /// Returns the groups that look stopped or slow, but whose next commit may show that they are not.
-pub fn undecided_groups(snapshot: &Snapshot) -> impl Iterator<Item = &str> {
+pub(crate) fn undecided_groups(snapshot: &Snapshot) -> impl Iterator<Item = &str> {
     let undecided = groups(snapshot).filter(|group| {
         group.may_run_unseen() && group.stopped().is_some()
             || may_commit_later(group.snapshot, group.views) && group.falling_behind().is_some()
@@ -37,7 +37,7 @@ pub fn undecided_groups(snapshot: &Snapshot) -> impl Iterator<Item = &str> {
     undecided.map(|group| group.name)
 }
 
-pub fn has_candidates(Snapshot { first, .. }: &Snapshot) -> bool {
+pub(crate) fn has_candidates(Snapshot { first, .. }: &Snapshot) -> bool {
     first.committed.values().flatten().any(|(partition, &committed)| {
         first.offsets.get(partition).is_some_and(|log| {
             lag(committed, log) > MARKER_LAG || !(log.log_start - MARKER_LAG..=log.high_watermark).contains(&committed)

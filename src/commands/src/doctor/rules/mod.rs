@@ -17,7 +17,7 @@ mod transactions;
 use super::finding::Finding;
 use super::snapshot::Snapshot;
 
-pub fn check(snapshot: &Snapshot) -> Vec<Finding> {
+pub(super) fn check(snapshot: &Snapshot) -> Vec<Finding> {
     let rules = [
         brokers::check,
         disks::check,
@@ -32,11 +32,11 @@ pub fn check(snapshot: &Snapshot) -> Vec<Finding> {
 }
 
 /// Whether the first sample has a transaction or group whose health can be judged only over time.
-pub fn needs_second_sample(snapshot: &Snapshot) -> bool {
+pub(crate) fn needs_second_sample(snapshot: &Snapshot) -> bool {
     transactions::has_candidates(snapshot) || groups::has_candidates(snapshot) || lag::has_candidates(snapshot)
 }
 
 /// Returns the groups that committed too little, but were watched for less than their commit interval may be.
-pub fn undecided_groups(snapshot: &Snapshot) -> Vec<&str> {
+pub(crate) fn undecided_groups(snapshot: &Snapshot) -> Vec<&str> {
     groups::undecided_groups(snapshot).into_iter().chain(lag::undecided_groups(snapshot)).collect()
 }

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Why a replica cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outage {
+pub(crate) enum Outage {
     BrokerDown,
     /// The broker is running, and has an offline log directory.
     Directory,
@@ -24,7 +24,7 @@ pub enum Outage {
 }
 
 /// Returns why the replica of `partition` on broker `id` cannot be used, or `None` if nothing is known against it.
-pub fn outage(snapshot: &Snapshot, name: &TopicPartition, partition: &Partition, id: i32) -> Option<Outage> {
+pub(crate) fn outage(snapshot: &Snapshot, name: &TopicPartition, partition: &Partition, id: i32) -> Option<Outage> {
     let Some(broker) = snapshot.brokers.get(&id) else { return Some(Outage::BrokerDown) };
     if !with_storage_error(snapshot, name).any(|it| it == id) {
         if !partition.offline.contains(&id) {
@@ -42,7 +42,7 @@ fn with_storage_error(snapshot: &Snapshot, name: &TopicPartition) -> impl Iterat
     std::iter::once(&snapshot.first).chain(&snapshot.second).filter_map(|it| it.storage_errors.get(name).copied())
 }
 
-pub fn check(snapshot: &Snapshot) -> Vec<Finding> {
+pub(super) fn check(snapshot: &Snapshot) -> Vec<Finding> {
     let mut failed = BTreeMap::<i32, Failed>::new();
     for (topic, _, partition) in snapshot.partitions() {
         let name = TopicPartition::new(topic, partition.index);

@@ -11,7 +11,7 @@ use ottla_client::TopicPartition;
 use ottla_kafka_tools::jdk::join;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub fn check(snapshot: &Snapshot) -> Vec<Finding> {
+pub(super) fn check(snapshot: &Snapshot) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut alike = BTreeMap::<_, Vec<Finding>>::new();
     for (name, topic, partition) in snapshot.partitions() {

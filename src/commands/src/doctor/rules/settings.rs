@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 /// The lowest replication factor that survives one failure without losing records or rejecting writes.
 const SAFE_FACTOR: usize = 3;
 
-pub fn check(snapshot: &Snapshot) -> Vec<Finding> {
+pub(super) fn check(snapshot: &Snapshot) -> Vec<Finding> {
     // Skip topics with a running reassignment, whose replication factor is in flux.
     let moving = BTreeSet::from_iter(snapshot.reassignments.iter().flatten().map(|(partition, _)| &partition.topic));
     let settled = snapshot.topics.iter().filter(|(name, _)| !moving.contains(name));

@@ -15,11 +15,11 @@ const LONG_MS: i64 = 60_000;
 /// The default of `transaction.max.timeout.ms`.
 const TIMEOUT_MS_MAX: i64 = 900_000;
 
-pub fn has_candidates(Snapshot { first, .. }: &Snapshot) -> bool {
+pub(crate) fn has_candidates(Snapshot { first, .. }: &Snapshot) -> bool {
     !first.transactions.is_empty() || first.offsets.values().any(|it| it.is_blocked())
 }
 
-pub fn check(snapshot: &Snapshot) -> Vec<Finding> {
+pub(super) fn check(snapshot: &Snapshot) -> Vec<Finding> {
     let Some(second) = &snapshot.second else { return Vec::new() };
     let samples = Samples { snapshot, first: &snapshot.first, second, waiting: waiting(&snapshot.first, second) };
     let owned = second.transactions.iter().filter_map(|(producer_id, it)| samples.owned(*producer_id, it));

@@ -32,7 +32,7 @@ impl RaftNode {
 
     /// Skips all overdue ticks but one. Time in which this voter read no messages is no evidence that the other voters
     /// were silent, or that its own sync has not finished.
-    pub fn skip_missed_ticks(&mut self, now: Now) {
+    pub(crate) fn skip_missed_ticks(&mut self, now: Now) {
         let Some(last_tick_ms) = &mut self.last_tick_ms else { return };
         let missed_ms = now.mono_ms.saturating_sub(*last_tick_ms).saturating_sub(self.params.heartbeat_ms);
         *last_tick_ms += missed_ms;

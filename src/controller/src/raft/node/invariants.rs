@@ -8,7 +8,7 @@ use ottla_base::invariant::{self, Violation, require};
 
 impl RaftNode {
     /// Checks all invariants. They need not hold after the voter has failed.
-    pub fn check_invariants(&self) -> Result<(), Violation> {
+    pub(crate) fn check_invariants(&self) -> Result<(), Violation> {
         self.check_counters()?;
         let applied = self.applied;
         let end = self.log.end_offset();

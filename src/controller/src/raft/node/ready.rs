@@ -18,7 +18,7 @@ const SNAPSHOT_HOLD_FACTOR: u64 = 32;
 
 impl RaftNode {
     /// Whether `process` has something to do.
-    pub fn has_work(&self) -> bool {
+    pub(crate) fn has_work(&self) -> bool {
         !self.failed && self.raw.has_ready()
     }
 

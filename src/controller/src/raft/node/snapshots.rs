@@ -13,7 +13,7 @@ use raft::{Progress, ProgressState};
 impl RaftNode {
     /// If a voter needs a snapshot, returns the index of the state at the metadata log's end, for
     /// [`Self::offer_snapshot`].
-    pub fn wanted_snapshot(&self) -> Option<u64> {
+    pub(crate) fn wanted_snapshot(&self) -> Option<u64> {
         let store = self.raw.store();
         // The receiver must be able to tell that the snapshot is inherited.
         store.wants_snapshot().then(|| if self.is_inheriting() { store.marker().index } else { self.applied })
@@ -30,7 +30,7 @@ impl RaftNode {
     }
 
     /// Offers the state at `index` as a checkpoint, to be sent with one of the next heartbeats.
-    pub fn offer_snapshot(&mut self, index: u64, id: SnapshotId, checkpoint: &[u8]) {
+    pub(crate) fn offer_snapshot(&mut self, index: u64, id: SnapshotId, checkpoint: &[u8]) {
         let store = self.raw.mut_store();
         // If later entries have been compacted meanwhile, a newer snapshot is needed.
         let Ok(term) = raft::Storage::term(store, index) else { return };
@@ -43,7 +43,7 @@ impl RaftNode {
 
     /// Whether a snapshot's index is so far ahead that the quorum must have been recovered without this voter. The
     /// voter may then have metadata that is missing from the snapshot.
-    pub fn is_behind_recovery(&self, snapshot: &PeerSnapshot) -> bool {
+    pub(crate) fn is_behind_recovery(&self, snapshot: &PeerSnapshot) -> bool {
         snapshot.index.saturating_sub(self.applied) > INDEX_MARGIN / 2
     }
 

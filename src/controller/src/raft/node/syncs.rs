@@ -99,7 +99,7 @@ impl Unsynced {
 
 impl RaftNode {
     /// Returns the next sync, unless one is running. Run it, then report it to [`RaftNode::synced`].
-    pub fn begin_sync(&mut self, now: Now) -> Option<NodeSync> {
+    pub(crate) fn begin_sync(&mut self, now: Now) -> Option<NodeSync> {
         if self.unsynced.is_sync_running() || !self.unsynced.is_any() {
             return None;
         }

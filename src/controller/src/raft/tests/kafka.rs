@@ -28,12 +28,12 @@ pub(super) struct History {
 }
 
 impl History {
-    pub fn new_id(&mut self) -> i32 {
+    pub(super) fn new_id(&mut self) -> i32 {
         self.next_id += 1;
         100 + self.next_id
     }
 
-    pub fn show(&mut self, image: &MetadataImage) {
+    pub(super) fn show(&mut self, image: &MetadataImage) {
         let (offset, ids) = (image.last_offset(), ids_of(image));
         let before = self.states.range(..=offset).next_back();
         assert!(
@@ -45,7 +45,7 @@ impl History {
         self.states.insert(offset, ids);
     }
 
-    pub fn assert_is_in(&self, image: &MetadataImage) {
+    pub(crate) fn assert_is_in(&self, image: &MetadataImage) {
         let Some((offset, ids)) = self.states.last_key_value() else { return };
         let has_all = image.last_offset() >= *offset && ids.is_subset(&ids_of(image));
         assert!(has_all, "lost: {ids:?} at {offset} is not in {:?} at {}", ids_of(image), image.last_offset());
@@ -64,7 +64,7 @@ fn dir() -> PathBuf {
 }
 
 impl KafkaNode {
-    pub fn open(disk: &SimStorage) -> KafkaNode {
+    pub(super) fn open(disk: &SimStorage) -> KafkaNode {
         let log =
             KafkaMetadataLog::open(Arc::new(disk.clone()), &dir(), MetadataLogConfig::default(), 0, now(0)).unwrap();
         let text = disk.read(&dir().join(quorum_state::FILE_NAME)).unwrap_or_default();
@@ -79,11 +79,11 @@ impl KafkaNode {
     }
 
     /// The last epoch and the end offset.
-    pub fn end(&self) -> (i32, i64) {
+    pub(super) fn end(&self) -> (i32, i64) {
         (self.log.last_epoch().max(self.snapshot().map_or(0, |id| id.epoch)), self.log.end_offset())
     }
 
-    pub fn state(&mut self) -> Replayed {
+    pub(super) fn state(&mut self) -> Replayed {
         recovery::replay(&self.disk, &dir(), &mut self.log).unwrap().0
     }
 
@@ -106,7 +106,7 @@ impl KafkaNode {
     }
 
     /// One fetch of about `bytes_max` from a leader on `disk`. Returns whether this log was a prefix of the leader's.
-    pub fn fetch(&mut self, leader: &ServedLog, disk: &SimStorage, bytes_max: u32) -> bool {
+    pub(super) fn fetch(&mut self, leader: &ServedLog, disk: &SimStorage, bytes_max: u32) -> bool {
         let (last_epoch, offset) = self.end();
         let asked = ObserverFetch { leader_epoch: leader.epoch, offset, last_epoch, high_watermark: -1 };
         match leader.read(&asked, bytes_max, 0).unwrap() {
@@ -173,7 +173,7 @@ impl KafkaQuorum<'_> {
 
     /// Holds an election among some of the nodes, and runs the winner for `steps` steps. Returns whether it committed
     /// anything.
-    pub fn epoch(&mut self, steps: u64) -> bool {
+    pub(super) fn epoch(&mut self, steps: u64) -> bool {
         let count = self.nodes.len();
         let leader = self.rng.below(count as u64) as usize;
         let present: Vec<usize> = (0..count).filter(|node| *node == leader || !self.rng.one_in(4)).collect();

@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// `ConsumerProtocol.PROTOCOL_TYPE`: groups whose metadata the coordinator can read.
-pub const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
+pub(crate) const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
 /// The state of a classic group. `Dead` is not among them: a deleted group is not in the registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -181,7 +181,7 @@ impl ClassicGroup {
     }
 
     /// Whether the group was created by offset commits alone.
-    pub fn is_simple(&self) -> bool {
+    pub(crate) fn is_simple(&self) -> bool {
         self.protocol_type.is_none() && self.state == ClassicGroupState::Empty && self.pending_join_members.is_empty()
     }
 
@@ -191,17 +191,17 @@ impl ClassicGroup {
     }
 
     /// Whether the group's protocol type is `consumer`.
-    pub fn uses_consumer_protocol(&self) -> bool {
+    pub(crate) fn uses_consumer_protocol(&self) -> bool {
         self.protocol_type.as_deref() == Some(CONSUMER_PROTOCOL_TYPE)
     }
 
     /// How many members wait in JoinGroup.
-    pub fn awaiting_join_count(&self) -> usize {
+    pub(crate) fn awaiting_join_count(&self) -> usize {
         self.members.values().filter(|member| member.awaiting_join.is_some()).count()
     }
 
     /// Whether every member has joined, so that the join phase can end before its timeout.
-    pub fn has_all_members_joined(&self) -> bool {
+    pub(crate) fn has_all_members_joined(&self) -> bool {
         self.pending_join_members.is_empty() && self.members.values().all(|member| member.awaiting_join.is_some())
     }
 
@@ -211,7 +211,7 @@ impl ClassicGroup {
     }
 
     /// Generates a unique member id.
-    pub fn generate_member_id(client_id: &str, group_instance_id: Option<&str>, rng: &mut Rng) -> Arc<str> {
+    pub(crate) fn generate_member_id(client_id: &str, group_instance_id: Option<&str>, rng: &mut Rng) -> Arc<str> {
         Arc::from(format!("{}-{}", group_instance_id.unwrap_or(client_id), random_uuid(rng)))
     }
 
@@ -255,7 +255,7 @@ impl ClassicGroup {
 
     /// Replaces a static member's id, keeping its position in the group. Returns the requests that were waiting under
     /// the old id.
-    pub fn replace_static_member(&mut self, old_id: &str, new_id: &Arc<str>) -> Option<ParkedRequests> {
+    pub(crate) fn replace_static_member(&mut self, old_id: &str, new_id: &Arc<str>) -> Option<ParkedRequests> {
         let index = self.members.get_index_of(old_id)?;
         let (_, mut member) = self.members.shift_remove_index(index)?;
         let parked = ParkedRequests { join: member.awaiting_join.take(), sync: member.awaiting_sync.take() };
@@ -275,7 +275,7 @@ impl ClassicGroup {
     }
 
     /// Updates a member from a new JoinGroup. Returns the member's earlier parked request, if any.
-    pub fn update_member(
+    pub(crate) fn update_member(
         &mut self,
         member_id: &str,
         protocols: Vec<JoinGroupProtocol>,
@@ -298,12 +298,12 @@ impl ClassicGroup {
     }
 
     /// The member that a static id belongs to.
-    pub fn static_member_id(&self, group_instance_id: &str) -> Option<Arc<str>> {
+    pub(crate) fn static_member_id(&self, group_instance_id: &str) -> Option<Arc<str>> {
         self.static_members.get(group_instance_id).cloned()
     }
 
     /// Checks that the sender is a member, and that an instance id in its request is its own.
-    pub fn validate_member(&self, member_id: &str, group_instance_id: Option<&str>) -> Result<(), KafkaError> {
+    pub(crate) fn validate_member(&self, member_id: &str, group_instance_id: Option<&str>) -> Result<(), KafkaError> {
         if let Some(instance_id) = group_instance_id {
             match self.static_members.get(instance_id) {
                 None => return Err(KafkaError::UnknownMemberId),
@@ -315,7 +315,7 @@ impl ClassicGroup {
     }
 
     /// Whether a member with these protocols is compatible with the group.
-    pub fn supports_protocols(&self, protocol_type: &str, protocols: &[JoinGroupProtocol]) -> bool {
+    pub(crate) fn supports_protocols(&self, protocol_type: &str, protocols: &[JoinGroupProtocol]) -> bool {
         if self.state == ClassicGroupState::Empty {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
@@ -325,7 +325,7 @@ impl ClassicGroup {
 
     /// The protocol with the most votes among those that all members support; `None` without members. A tie goes to the
     /// first in Java's hash map, so that the result does not depend on the order of joins.
-    pub fn select_protocol(&self) -> Option<String> {
+    pub(crate) fn select_protocol(&self) -> Option<String> {
         let mut votes: IndexMap<&str, usize> = IndexMap::new();
         for member in self.members.values() {
             let vote = member.vote(|name| self.supported.get(name) == Some(&self.members.len()))?;
@@ -339,7 +339,7 @@ impl ClassicGroup {
     }
 
     /// Replaces a leader that has not rejoined with the first member that has. Returns `false` if no member has.
-    pub fn maybe_elect_new_joined_leader(&mut self) -> bool {
+    pub(crate) fn maybe_elect_new_joined_leader(&mut self) -> bool {
         let Some(leader) = &self.leader else { return false };
         if self.members.get(leader).is_some_and(|member| member.awaiting_join.is_some()) {
             return true;
@@ -359,7 +359,7 @@ impl ClassicGroup {
     }
 
     /// Ends a join phase: the generation grows, and the group is CompletingRebalance or, without members, Empty.
-    pub fn init_next_generation(&mut self, wall_ms: i64) {
+    pub(crate) fn init_next_generation(&mut self, wall_ms: i64) {
         // The generation saturates instead of wrapping, because a negative value means "no generation" in requests.
         self.generation_id = self.generation_id.saturating_add(1);
         self.protocol_name = self.select_protocol();
@@ -375,14 +375,14 @@ impl ClassicGroup {
     }
 
     /// Notes a change of state.
-    pub fn transition_to(&mut self, state: ClassicGroupState, wall_ms: i64) {
+    pub(crate) fn transition_to(&mut self, state: ClassicGroupState, wall_ms: i64) {
         self.previous_state = Some(self.state);
         self.state = state;
         self.current_state_timestamp_ms = Some(wall_ms);
     }
 
     /// Returns the member list for the leader's JoinGroup response.
-    pub fn members_for_leader(&self) -> Vec<JoinGroupMember> {
+    pub(crate) fn members_for_leader(&self) -> Vec<JoinGroupMember> {
         let protocol = self.protocol_name.as_deref().unwrap_or_default();
         let members = self.members.values().map(|member| JoinGroupMember {
             member_id: member.member_id.to_string(),
@@ -473,7 +473,7 @@ impl ClassicGroup {
 
 /// The JoinGroup and SyncGroup that waited under a member id which has been replaced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ParkedRequests {
+pub(crate) struct ParkedRequests {
     pub join: Option<RequestToken>,
     pub sync: Option<RequestToken>,
 }

@@ -49,7 +49,7 @@ impl ClassicGroupMember {
     }
 
     /// Whether the member is exempt from heartbeats because it is waiting for a response. A new member is never exempt.
-    pub fn has_satisfied_heartbeat(&self) -> bool {
+    pub(crate) fn has_satisfied_heartbeat(&self) -> bool {
         !self.is_new && (self.awaiting_join.is_some() || self.awaiting_sync.is_some())
     }
 

@@ -11,7 +11,8 @@ mod member;
 mod membership;
 mod rebalance;
 
-pub use group::{CONSUMER_PROTOCOL_TYPE, ClassicGroup, ClassicGroupState};
+pub use group::{ClassicGroup, ClassicGroupState};
+pub(crate) use group::CONSUMER_PROTOCOL_TYPE;
 pub(super) use join::{FIRST_VERSION_WITH_MEMBER_ID_REQUIRED, Join, StaticMemberWrite};
 pub use member::ClassicGroupMember;
 pub(super) use membership::SyncWrite;

@@ -23,7 +23,7 @@ const EXPECTED_MEMBERS_CHECK_MS: u64 = 20;
 
 /// The context of an operation on a group.
 #[derive(Debug)]
-pub struct Env<'a, 'b> {
+pub(crate) struct Env<'a, 'b> {
     pub cx: &'a mut GroupCx<'b>,
     pub config: &'a GroupConfig,
     pub(crate) expected: &'a ExpectedMembers,
@@ -31,18 +31,18 @@ pub struct Env<'a, 'b> {
 
 impl Env<'_, '_> {
     /// Sends a JoinGroup response.
-    pub fn reply_join(&mut self, token: RequestToken, response: JoinGroupResponse) {
+    pub(crate) fn reply_join(&mut self, token: RequestToken, response: JoinGroupResponse) {
         self.cx.reply(token, GroupResponse::JoinGroup(response));
     }
 
     /// Sends a SyncGroup response.
-    pub fn reply_sync(&mut self, token: RequestToken, response: SyncGroupResponse) {
+    pub(crate) fn reply_sync(&mut self, token: RequestToken, response: SyncGroupResponse) {
         self.cx.reply(token, GroupResponse::SyncGroup(response));
     }
 
     /// Responds to a request that a newer one from the same member has superseded. Kafka drops the older request, whose
     /// connection is usually closed. Here every token gets a response.
-    pub fn reply_superseded_join(&mut self, token: Option<RequestToken>, member_id: &str) {
+    pub(crate) fn reply_superseded_join(&mut self, token: Option<RequestToken>, member_id: &str) {
         if let Some(token) = token {
             self.reply_join(token, JoinGroupResponse::error(KafkaError::RebalanceInProgress, member_id));
         }

@@ -27,7 +27,7 @@ pub(super) struct CurrentAssignmentBuilder<'a> {
 
 impl CurrentAssignmentBuilder<'_> {
     /// Returns the member's next current assignment, or `None` if nothing can change yet.
-    pub fn build(&self) -> Option<CurrentAssignment<Partitions>> {
+    pub(super) fn build(&self) -> Option<CurrentAssignment<Partitions>> {
         let is_waiting = match self.current.state {
             MemberState::Stable => self.current.epoch == self.assignment_epoch,
             MemberState::Unrevoked => self.owns_any(&self.current.pending_revocation),

@@ -21,11 +21,11 @@ use ottla_record::generated::group::{
 use std::sync::Arc;
 
 pub type ConsumerGroup = ModernGroup<Consumer>;
-pub type ConsumerGroupMember = Member<Consumer>;
+pub(crate) type ConsumerGroupMember = Member<Consumer>;
 /// A member's subscription and settings. The names of its topics are sorted.
-pub type MemberMetadata = ottla_record::generated::group::ConsumerGroupMemberMetadataValue;
+pub(super) type MemberMetadata = ottla_record::generated::group::ConsumerGroupMemberMetadataValue;
 /// The sorted topics that a regular expression has matched, with the offset of the metadata image and the time.
-pub type ResolvedRegularExpression = ottla_record::generated::group::ConsumerGroupRegularExpressionValue;
+pub(super) type ResolvedRegularExpression = ottla_record::generated::group::ConsumerGroupRegularExpressionValue;
 
 /// The state specific to consumer groups. Each count is the number of members that refer to or own an item.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -151,7 +151,7 @@ impl GroupKind for Consumer {
 
 impl ConsumerGroupMember {
     /// The protocols and the session timeout of a member that uses JoinGroup.
-    pub fn classic(&self) -> Option<&ClassicMemberMetadata> {
+    pub(crate) fn classic(&self) -> Option<&ClassicMemberMetadata> {
         self.metadata.classic_member_metadata.as_ref()
     }
 

@@ -20,7 +20,7 @@ mod records;
 mod regexes;
 
 pub use config::ConsumerConfig;
-pub use group::{Consumer, ConsumerGroup, ConsumerGroupMember};
+pub use group::{Consumer, ConsumerGroup};
 pub(super) use heartbeat::heartbeat;
 
 type ConsumerResult<'a> = super::modern::CoordinatorResult<'a, Consumer>;

@@ -66,7 +66,7 @@ impl MembershipConfig {
         self.heartbeat_interval.or_set(self.number(configs_of(image, group_id), "", "heartbeat.interval.ms"))
     }
 
-    pub fn assignment_interval_ms(&self, image: &MetadataImage, group_id: &str) -> i32 {
+    pub(crate) fn assignment_interval_ms(&self, image: &MetadataImage, group_id: &str) -> i32 {
         let set = |configs, prefix| self.number(configs, prefix, "assignment.interval.ms");
         let set = set(configs_of(image, group_id), "")
             .or_else(|| set(image.broker_configs(self.node_id), "group."))

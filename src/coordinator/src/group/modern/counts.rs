@@ -5,7 +5,7 @@ use std::borrow::Borrow;
 
 /// A count for each key, cheap to copy. Invariant: no count is 0.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Counts<K: Ord + Clone>(OrdMap<K, usize>);
+pub(crate) struct Counts<K: Ord + Clone>(OrdMap<K, usize>);
 
 impl<K: Ord + Clone> Default for Counts<K> {
     fn default() -> Self {
@@ -14,7 +14,7 @@ impl<K: Ord + Clone> Default for Counts<K> {
 }
 
 impl<K: Ord + Clone> Counts<K> {
-    pub fn of<Q: Ord + ?Sized>(&self, key: &Q) -> usize
+    pub(crate) fn of<Q: Ord + ?Sized>(&self, key: &Q) -> usize
     where
         K: Borrow<Q>,
     {
@@ -22,7 +22,7 @@ impl<K: Ord + Clone> Counts<K> {
     }
 
     /// Adds `by` to the count of `key`.
-    pub fn change(&mut self, key: K, by: isize) {
+    pub(crate) fn change(&mut self, key: K, by: isize) {
         match self.of(&key).saturating_add_signed(by) {
             0 => self.0.remove(&key),
             count => self.0.insert(key, count),
@@ -31,15 +31,15 @@ impl<K: Ord + Clone> Counts<K> {
     }
 
     /// The counts in the order of their keys.
-    pub fn iter(&self) -> impl Iterator<Item = (&K, usize)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&K, usize)> {
         self.0.iter().map(|(key, count)| (key, *count))
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.0.len()
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 }

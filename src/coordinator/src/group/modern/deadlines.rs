@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 /// The timers of a shard, and what their durations depend on.
 #[derive(Debug)]
-pub struct Deadlines<'a> {
+pub(crate) struct Deadlines<'a> {
     pub config: &'a GroupConfig,
     pub topics: &'a Topics,
     pub now: Now,
@@ -17,7 +17,7 @@ pub struct Deadlines<'a> {
 
 impl Deadlines<'_> {
     /// Starts a member's timer again, or cancels it if the deadline does not apply. Does nothing for a non-member.
-    pub fn restart<K: GroupKind>(&mut self, group: &ModernGroup<K>, member_id: &str, deadline: Deadline) {
+    pub(crate) fn restart<K: GroupKind>(&mut self, group: &ModernGroup<K>, member_id: &str, deadline: Deadline) {
         let Some(member) = group.members.get(member_id) else { return };
         let key = group.timer_key(&member.id, deadline);
         match self.timeout_ms(group, member, deadline) {
@@ -26,7 +26,7 @@ impl Deadlines<'_> {
         }
     }
 
-    pub fn schedule(&mut self, key: TimerKey, timeout_ms: i32) {
+    pub(crate) fn schedule(&mut self, key: TimerKey, timeout_ms: i32) {
         let at_ms = self.now.mono_ms.saturating_add(timeout_ms.max(0).unsigned_abs().into());
         self.timers.schedule(key, at_ms, TimerTask::Heartbeat);
     }

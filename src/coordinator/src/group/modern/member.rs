@@ -8,7 +8,7 @@ use std::sync::Arc;
 /// The member epoch of a heartbeat that leaves the group.
 pub const LEAVE_GROUP_MEMBER_EPOCH: i32 = -1;
 /// The member epoch with which a static member leaves temporarily. It keeps its assignment for one session timeout.
-pub const LEAVE_GROUP_STATIC_MEMBER_EPOCH: i32 = -2;
+pub(crate) const LEAVE_GROUP_STATIC_MEMBER_EPOCH: i32 = -2;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Member<K: GroupKind> {
@@ -70,7 +70,7 @@ impl<K: GroupKind> Member<K> {
         Member { id: id.into(), metadata: Arc::new(K::empty_metadata()), current, memory: Held::default() }
     }
 
-    pub fn uses_classic_protocol(&self) -> bool {
+    pub(crate) fn uses_classic_protocol(&self) -> bool {
         K::classic_session_timeout_ms(&self.metadata).is_some()
     }
 

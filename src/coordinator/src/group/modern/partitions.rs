@@ -29,7 +29,7 @@ pub struct Assigned {
 pub struct Partitions(Vec<Assigned>);
 
 impl Partitions {
-    pub const EMPTY: Partitions = Partitions(Vec::new());
+    pub(crate) const EMPTY: Partitions = Partitions(Vec::new());
 
     pub fn new(mut all: Vec<Assigned>) -> Partitions {
         all.sort_unstable();

@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 /// The context of an operation on a group.
 #[derive(Debug)]
-pub struct Env<'a, 'b> {
+pub(crate) struct Env<'a, 'b> {
     pub cx: &'a mut GroupCx<'b>,
     pub config: &'a GroupConfig,
     pub(crate) strictness: Strictness,
@@ -33,18 +33,18 @@ pub struct Env<'a, 'b> {
 
 impl<'b> Env<'_, 'b> {
     /// Returns the part of this context that an operation on a classic group needs.
-    pub fn classic(&mut self) -> classic::Env<'_, 'b> {
+    pub(crate) fn classic(&mut self) -> classic::Env<'_, 'b> {
         classic::Env { cx: self.cx, config: self.config, expected: self.expected }
     }
 
-    pub fn deadlines(&mut self) -> Deadlines<'_> {
+    pub(crate) fn deadlines(&mut self) -> Deadlines<'_> {
         Deadlines { config: self.config, topics: self.topics, now: self.cx.now, timers: &mut *self.cx.timers }
     }
 }
 
 /// The result of looking up a group id for a request of the kind `K`.
 #[derive(Debug)]
-pub enum Existing<'a, K: GroupKind> {
+pub(crate) enum Existing<'a, K: GroupKind> {
     Own(&'a mut ModernGroup<K>),
     Classic(&'a mut ClassicGroup),
     OtherKind,
@@ -53,7 +53,7 @@ pub enum Existing<'a, K: GroupKind> {
 
 /// Builds the error for a request that finds no group of the kind `K`. `exists` is whether a group of another type has
 /// this id.
-pub fn group_not_found<K: GroupKind>(group_id: &str, exists: bool) -> ApiError {
+pub(crate) fn group_not_found<K: GroupKind>(group_id: &str, exists: bool) -> ApiError {
     let text = match exists {
         true => format!("Group {group_id} is not a {} group.", K::TYPE.name()),
         false => format!("Group {group_id} not found."),
@@ -63,7 +63,7 @@ pub fn group_not_found<K: GroupKind>(group_id: &str, exists: bool) -> ApiError {
 
 /// The protocol with which a member joins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Protocol {
+pub(crate) enum Protocol {
     /// JoinGroup.
     Classic,
     /// The heartbeat of the group's kind.
@@ -72,7 +72,7 @@ pub enum Protocol {
 
 /// How a joining member relates to the group.
 #[derive(Debug)]
-pub enum Joined {
+pub(crate) enum Joined {
     New,
     Again,
     /// A static member has taken the place of the member with this id.

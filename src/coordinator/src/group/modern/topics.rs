@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// The latest metadata image, with a cache of the hashes of its topics.
 #[derive(Debug, Default)]
-pub struct Topics {
+pub(crate) struct Topics {
     pub image: Arc<MetadataImage>,
     /// The offset of the first image that was seen with the present set of topic names.
     pub names_changed_at: i64,
@@ -21,7 +21,7 @@ pub struct Topics {
 
 impl Topics {
     /// Switches to a newer metadata image.
-    pub fn follow(&mut self, image: &Arc<MetadataImage>) {
+    pub(crate) fn follow(&mut self, image: &Arc<MetadataImage>) {
         if !image.shares_topic_names_with(&self.image) {
             self.names_changed_at = image.last_offset();
         }
@@ -29,13 +29,13 @@ impl Topics {
     }
 
     /// Drops the hash of a deleted topic.
-    pub fn forget(&mut self, topic_id: Uuid) {
+    pub(crate) fn forget(&mut self, topic_id: Uuid) {
         self.hashes.get_mut().remove(&topic_id);
     }
 
     /// The metadata hash of the topics that exist among the sorted `names`. It is Kafka's value, so that a group that
     /// moves to Kafka continues without a new epoch.
-    pub fn hash(&self, names: &[&str]) -> i64 {
+    pub(crate) fn hash(&self, names: &[&str]) -> i64 {
         let mut bytes = Vec::new();
         for topic in names.iter().filter_map(|name| self.image.topic(name)) {
             let mut hashes = self.hashes.borrow_mut();
@@ -50,7 +50,7 @@ impl Topics {
     }
 
     /// Estimates the steps to visit topics: one for each of `names`, and one for each of their partitions.
-    pub fn steps<'a>(&self, names: impl Iterator<Item = &'a str>) -> usize {
+    pub(crate) fn steps<'a>(&self, names: impl Iterator<Item = &'a str>) -> usize {
         names.take(STEPS_LARGE).map(|name| 1 + self.image.topic(name).map_or(0, |it| it.partition_count())).sum()
     }
 
@@ -79,12 +79,12 @@ impl Topics {
 }
 
 /// Sorts topic names and removes repeats, as a member's metadata has them.
-pub fn sorted_names(mut names: Vec<String>) -> Vec<String> {
+pub(crate) fn sorted_names(mut names: Vec<String>) -> Vec<String> {
     names.sort_unstable();
     names.dedup();
     names
 }
 
-pub fn is_among(sorted: &[String], name: &str) -> bool {
+pub(crate) fn is_among(sorted: &[String], name: &str) -> bool {
     sorted.binary_search_by(|other| other.as_str().cmp(name)).is_ok()
 }

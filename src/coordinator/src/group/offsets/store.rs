@@ -90,7 +90,7 @@ impl OffsetStore {
     }
 
     /// How many offsets wait for the end of a producer's transaction.
-    pub fn count_of_transaction(&self, producer_id: i64) -> usize {
+    pub(crate) fn count_of_transaction(&self, producer_id: i64) -> usize {
         self.transactional.get(&producer_id).map_or(0, |groups| groups.values().map(count).sum())
     }
 
@@ -163,7 +163,7 @@ impl OffsetStore {
     }
 
     /// Replays an offset of an open transaction.
-    pub fn put_transactional(
+    pub(crate) fn put_transactional(
         &mut self,
         producer_id: i64,
         group: &str,

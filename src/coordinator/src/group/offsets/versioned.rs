@@ -5,7 +5,7 @@
 
 /// A value, or its absence, at two points of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Versioned<V> {
+pub(crate) struct Versioned<V> {
     committed: Option<V>,
     pending: Vec<(i64, Option<V>)>,
 }
@@ -18,7 +18,7 @@ impl<V> Default for Versioned<V> {
 
 impl<V> Versioned<V> {
     /// The value at the end of the log.
-    pub fn latest(&self) -> Option<&V> {
+    pub(crate) fn latest(&self) -> Option<&V> {
         match self.pending.last() {
             Some((_, value)) => value.as_ref(),
             None => self.committed.as_ref(),
@@ -26,12 +26,12 @@ impl<V> Versioned<V> {
     }
 
     /// The value at the high watermark.
-    pub fn committed(&self) -> Option<&V> {
+    pub(crate) fn committed(&self) -> Option<&V> {
         self.committed.as_ref()
     }
 
     /// Applies `value` from the record at `offset`. Returns whether it still has to be committed.
-    pub fn set(&mut self, offset: i64, value: Option<V>, high_watermark: i64) -> bool {
+    pub(crate) fn set(&mut self, offset: i64, value: Option<V>, high_watermark: i64) -> bool {
         if offset < high_watermark && self.pending.is_empty() {
             self.committed = value;
             return false;
@@ -45,7 +45,7 @@ impl<V> Versioned<V> {
     }
 
     /// Applies the pending changes below `high_watermark` to the committed value.
-    pub fn commit(&mut self, high_watermark: i64) {
+    pub(crate) fn commit(&mut self, high_watermark: i64) {
         let done = self.pending.partition_point(|(offset, _)| *offset < high_watermark);
         if let Some((_, value)) = self.pending.drain(..done).next_back() {
             self.committed = value;
@@ -58,12 +58,12 @@ impl<V> Versioned<V> {
 
     /// The size of this value and of its buffer.
     #[cfg(test)]
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         size_of::<Self>() + self.pending.capacity() * size_of::<(i64, Option<V>)>()
     }
 
     /// Whether there is no committed value and no pending change.
-    pub fn is_vacant(&self) -> bool {
+    pub(crate) fn is_vacant(&self) -> bool {
         self.committed.is_none() && self.pending.is_empty()
     }
 }

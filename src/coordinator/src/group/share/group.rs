@@ -18,9 +18,9 @@ use ottla_record::generated::group::{
 use std::sync::Arc;
 
 pub type ShareGroup = ModernGroup<Share>;
-pub type ShareGroupMember = Member<Share>;
+pub(crate) type ShareGroupMember = Member<Share>;
 /// A member's subscription and origin. The names of its topics are sorted.
-pub type MemberMetadata = ottla_record::generated::group::ShareGroupMemberMetadataValue;
+pub(super) type MemberMetadata = ottla_record::generated::group::ShareGroupMemberMetadataValue;
 
 /// The state specific to share groups.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -19,7 +19,7 @@ mod operations;
 mod records;
 mod states;
 
-pub use group::{Share, ShareGroup, ShareGroupMember};
+pub use group::{Share, ShareGroup};
 pub(super) use operations::{handle, steps};
 
 use super::GroupType;

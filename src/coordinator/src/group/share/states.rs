@@ -19,13 +19,13 @@ pub(super) struct StatePartitionMetadata {
 }
 
 impl StatePartitionMetadata {
-    pub const NONE: StatePartitionMetadata = StatePartitionMetadata {
+    pub(super) const NONE: StatePartitionMetadata = StatePartitionMetadata {
         initializing: Partitions::EMPTY,
         initialized: Partitions::EMPTY,
         deleting: BTreeSet::new(),
     };
 
-    pub fn of(value: &Value) -> StatePartitionMetadata {
+    pub(super) fn of(value: &Value) -> StatePartitionMetadata {
         let partitions = |topics: &[TopicPartitionsInfo]| {
             Partitions::listed(&topics.iter().map(|it| (it.topic_id, it.partitions.clone())).collect::<Vec<_>>(), 0)
         };
@@ -38,7 +38,7 @@ impl StatePartitionMetadata {
         }
     }
 
-    pub fn value(&self, image: &MetadataImage) -> Value {
+    pub(super) fn value(&self, image: &MetadataImage) -> Value {
         let name = |topic_id| image.topic_name(topic_id).map_or("<UNKNOWN>", |name| name).to_owned();
         let topics = |partitions: &Partitions| {
             let topic =
@@ -55,7 +55,7 @@ impl StatePartitionMetadata {
         }
     }
 
-    pub fn with_initializing(&self, partitions: &Partitions) -> StatePartitionMetadata {
+    pub(crate) fn with_initializing(&self, partitions: &Partitions) -> StatePartitionMetadata {
         let initializing = self.initializing.with(partitions.all());
         let mut deleting = self.deleting.clone();
         deleting.retain(|topic_id| !initializing.has_topic(*topic_id));
@@ -64,7 +64,7 @@ impl StatePartitionMetadata {
 
     /// The metadata after an initialization has ended. A partition that was deleted meanwhile stays deleted; Kafka
     /// takes it for initialized.
-    pub fn with_result(&self, partitions: &Partitions, has_succeeded: bool) -> StatePartitionMetadata {
+    pub(crate) fn with_result(&self, partitions: &Partitions, has_succeeded: bool) -> StatePartitionMetadata {
         let (ended, initializing) = self.initializing.split(&|one| partitions.has(one));
         let initialized = self.initialized.with(if has_succeeded { ended.all() } else { &[] });
         StatePartitionMetadata { initializing, initialized, deleting: self.deleting.clone() }
@@ -72,7 +72,7 @@ impl StatePartitionMetadata {
 
     /// Marks topics that pass `is_selected` as being deleted. Returns the new metadata and the partitions to delete,
     /// including those of an unfinished earlier deletion.
-    pub fn with_deleting(
+    pub(crate) fn with_deleting(
         &self,
         is_selected: &dyn Fn(Uuid) -> bool,
         image: &MetadataImage,
@@ -90,7 +90,7 @@ impl StatePartitionMetadata {
     }
 
     /// The metadata without the topics `gone`, which are sorted.
-    pub fn without_topics(&self, gone: &[Uuid]) -> StatePartitionMetadata {
+    pub(crate) fn without_topics(&self, gone: &[Uuid]) -> StatePartitionMetadata {
         let stays = |topic_id: &Uuid| gone.binary_search(topic_id).is_err();
         let rest = |partitions: &Partitions| partitions.split(&|one| stays(&one.topic_id)).0;
         let mut deleting = self.deleting.clone();

@@ -42,7 +42,7 @@ enum Fault {
 }
 
 /// Gives the number of partitions of a topic, if it exists.
-pub type PartitionCount<'a> = &'a dyn Fn(&str) -> Option<i32>;
+pub(super) type PartitionCount<'a> = &'a dyn Fn(&str) -> Option<i32>;
 
 impl ConfiguredTopology {
     pub fn new(topology: &Topology, partition_count: PartitionCount<'_>) -> Result<ConfiguredTopology, ApiError> {

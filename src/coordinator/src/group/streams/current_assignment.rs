@@ -25,7 +25,7 @@ pub(super) struct CurrentAssignmentBuilder<'a> {
 
 impl CurrentAssignmentBuilder<'_> {
     /// Returns the member's next current assignment, or `None` if nothing can change yet.
-    pub fn build(&self) -> Option<CurrentAssignment<Tasks>> {
+    pub(super) fn build(&self) -> Option<CurrentAssignment<Tasks>> {
         let current = &self.member.current;
         let epoch = match current.state {
             MemberState::Stable if current.epoch == self.group.assignment_epoch => return None,

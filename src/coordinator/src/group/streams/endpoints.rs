@@ -30,7 +30,7 @@ struct CachedEndpoint {
 impl Endpoints {
     /// Returns the endpoints of all members, with the endpoint of `requester` last. `hash` is the metadata hash of the
     /// group's topics in the image that `partition_count` reads.
-    pub fn all(
+    pub(super) fn all(
         &mut self,
         group: &StreamsGroup,
         requester: &Arc<StreamsGroupMember>,

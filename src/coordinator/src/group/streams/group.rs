@@ -20,7 +20,7 @@ use std::sync::Arc;
 pub type StreamsGroup = ModernGroup<Streams>;
 pub type StreamsGroupMember = Member<Streams>;
 /// A member's process, endpoint and settings. Its client tags are sorted.
-pub type MemberMetadata = ottla_record::generated::group::StreamsGroupMemberMetadataValue;
+pub(super) type MemberMetadata = ottla_record::generated::group::StreamsGroupMemberMetadataValue;
 
 /// The state specific to streams groups.
 #[derive(Clone, Debug, Default, PartialEq)]

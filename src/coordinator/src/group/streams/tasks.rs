@@ -44,7 +44,7 @@ impl Task {
 pub struct Tasks(Vec<Task>);
 
 impl Tasks {
-    pub const EMPTY: Tasks = Tasks(Vec::new());
+    pub(crate) const EMPTY: Tasks = Tasks(Vec::new());
 
     pub fn new(mut all: Vec<Task>) -> Tasks {
         all.sort_unstable();
@@ -70,27 +70,27 @@ impl Tasks {
         self.has_as(one.role, one)
     }
 
-    pub fn has_as(&self, role: Role, one: &Task) -> bool {
+    pub(crate) fn has_as(&self, role: Role, one: &Task) -> bool {
         self.get(role, &one.subtopology, one.partition).is_some()
     }
 
     /// Whether both sets have the same tasks in the same roles, at any epochs.
-    pub fn are_the_same_as(&self, other: &Tasks) -> bool {
+    pub(crate) fn are_the_same_as(&self, other: &Tasks) -> bool {
         self.0.iter().map(Task::key).eq(other.0.iter().map(Task::key))
     }
 
-    pub fn has_any_of(&self, lists: &TaskLists) -> bool {
+    pub(crate) fn has_any_of(&self, lists: &TaskLists) -> bool {
         entries(lists).any(|(role, id, partitions)| partitions.iter().any(|at| self.get(role, id, *at).is_some()))
     }
 
-    pub fn has_all_of(&self, lists: &TaskLists) -> bool {
+    pub(crate) fn has_all_of(&self, lists: &TaskLists) -> bool {
         entries(lists).all(|(role, id, partitions)| {
             self.0.binary_search_by(|one| (one.role, &*one.subtopology).cmp(&(role, id))).is_ok()
                 && partitions.iter().all(|at| self.get(role, id, *at).is_some())
         })
     }
 
-    pub fn are_those_of(&self, lists: &TaskLists) -> bool {
+    pub(crate) fn are_those_of(&self, lists: &TaskLists) -> bool {
         self.has_all_of(lists) && entries(lists).map(|(.., partitions)| partitions.len()).sum::<usize>() == self.0.len()
     }
 
@@ -105,7 +105,7 @@ impl Tasks {
     }
 
     /// The tasks of a role, in one slice for each subtopology. No slice is empty.
-    pub fn by_subtopology(&self, role: Role) -> impl Iterator<Item = &[Task]> {
+    pub(crate) fn by_subtopology(&self, role: Role) -> impl Iterator<Item = &[Task]> {
         let chunks = self.0.chunk_by(|one, next| (one.role, &one.subtopology) == (next.role, &next.subtopology));
         chunks.filter(move |chunk| chunk[0].role == role)
     }
@@ -117,7 +117,7 @@ impl Tasks {
     }
 
     /// The tasks as lists with the subtopologies in the order of Java's hash maps, as in Kafka's heartbeat response.
-    pub fn hashed_lists(&self) -> TaskLists {
+    pub(crate) fn hashed_lists(&self) -> TaskLists {
         let mut lists = self.lists();
         lists.iter_mut().for_each(|list| ottla_java::hash_order(list, |(id, _)| ottla_java::string_hash(id)));
         lists

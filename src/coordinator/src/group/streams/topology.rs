@@ -21,7 +21,7 @@ pub fn inputs(part: &Subtopology) -> impl Iterator<Item = &str> {
 }
 
 /// The topics that the broker creates for a subtopology.
-pub fn internal_topics(part: &Subtopology) -> impl Iterator<Item = &InternalTopic> {
+pub(crate) fn internal_topics(part: &Subtopology) -> impl Iterator<Item = &InternalTopic> {
     part.repartition_source_topics.iter().chain(&part.state_changelog_topics)
 }
 

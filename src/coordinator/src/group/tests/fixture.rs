@@ -13,10 +13,10 @@ use ottla_record::generated::consumer_protocol::ConsumerProtocolSubscription;
 use std::collections::BTreeMap;
 
 /// The group id that most tests use.
-pub const G: &str = "g";
+pub(crate) const G: &str = "g";
 
 /// A coordinator shard with its clock and log.
-pub struct Fixture {
+pub(super) struct Fixture {
     pub shard: GroupShard,
     pub now: Now,
     /// The keys and values of the records, encoded as on disk.
@@ -36,11 +36,11 @@ pub struct Fixture {
 }
 
 impl Fixture {
-    pub fn new() -> Fixture {
+    pub(super) fn new() -> Fixture {
         Fixture::with(GroupConfig { initial_rebalance_delay_ms: 0, ..GroupConfig::default() })
     }
 
-    pub fn with(config: GroupConfig) -> Fixture {
+    pub(super) fn with(config: GroupConfig) -> Fixture {
         let mut f = Fixture {
             shard: new_shard(&config, 1),
             now: Now { mono_ms: 1_000, wall_ms: 1_700_000_000_000, ahead_ms: 0 },
@@ -60,7 +60,7 @@ impl Fixture {
     }
 
     /// Sends a request. The response may arrive later.
-    pub fn send(&mut self, request: GroupRequest) -> RequestToken {
+    pub(super) fn send(&mut self, request: GroupRequest) -> RequestToken {
         self.next_token += 1;
         let token = RequestToken(self.next_token);
         self.send_as(token, request);
@@ -68,30 +68,30 @@ impl Fixture {
     }
 
     /// Sends a request under a token of the caller's.
-    pub fn send_as(&mut self, token: RequestToken, request: GroupRequest) {
+    pub(crate) fn send_as(&mut self, token: RequestToken, request: GroupRequest) {
         self.next_token = self.next_token.max(token.0);
         let outcome = self.shard.handle(token, request, self.now);
         self.settle(outcome);
     }
 
     /// Takes the response to a request.
-    pub fn take(&mut self, token: RequestToken) -> Option<GroupResponse> {
+    pub(super) fn take(&mut self, token: RequestToken) -> Option<GroupResponse> {
         self.responses.remove(&token)
     }
 
     /// Takes all responses received so far.
-    pub fn take_all(&mut self) -> BTreeMap<RequestToken, GroupResponse> {
+    pub(crate) fn take_all(&mut self) -> BTreeMap<RequestToken, GroupResponse> {
         std::mem::take(&mut self.responses)
     }
 
     /// Sends a request that gets an immediate response.
-    pub fn call(&mut self, request: GroupRequest) -> GroupResponse {
+    pub(super) fn call(&mut self, request: GroupRequest) -> GroupResponse {
         let token = self.send(request.clone());
         self.take(token).unwrap_or_else(|| panic!("no answer yet to {request:?}"))
     }
 
     /// Moves both clocks, stopping at every deadline on the way.
-    pub fn advance(&mut self, ms: u64) {
+    pub(super) fn advance(&mut self, ms: u64) {
         let until = self.now.mono_ms + ms;
         loop {
             let outcome = self.shard.on_timer(self.now);
@@ -108,17 +108,17 @@ impl Fixture {
     }
 
     /// Advances the high watermark to the end of the log.
-    pub fn commit(&mut self) {
+    pub(super) fn commit(&mut self) {
         self.commit_to(self.log.len() as i64);
     }
 
-    pub fn commit_to(&mut self, high_watermark: i64) {
+    pub(crate) fn commit_to(&mut self, high_watermark: i64) {
         self.high_watermark = high_watermark;
         let outcome = self.shard.on_high_watermark(high_watermark, self.now);
         self.settle(outcome);
     }
 
-    pub fn settle(&mut self, outcome: Outcome<GroupCoordinator>) {
+    pub(super) fn settle(&mut self, outcome: Outcome<GroupCoordinator>) {
         let (batch_records_max, log_records_max) = (self.batch_records_max, self.log_records_max);
         let Fixture { shard, log, high_watermark, commits_at_once, reject, now, .. } = self;
         let replies = shard.settle(outcome, *now, |entries| {
@@ -149,7 +149,7 @@ impl Fixture {
     }
 
     /// A coordinator that has just replayed the log, on the same clock.
-    pub fn replayed(&self) -> GroupShard {
+    pub(super) fn replayed(&self) -> GroupShard {
         let mut shard = new_shard(&self.config, 77 + self.next_token);
         let outcome = shard.on_high_watermark(self.high_watermark, self.now);
         assert!(outcome.replies.is_empty());
@@ -160,7 +160,7 @@ impl Fixture {
     }
 
     /// Fails over: pending requests get their responses, and the new coordinator replays the log.
-    pub fn fail_over(&mut self) {
+    pub(super) fn fail_over(&mut self) {
         let replies = self.shard.unload(self.now);
         for (token, response) in replies {
             assert!(self.responses.insert(token, response).is_none(), "{token:?} was answered twice");
@@ -170,56 +170,56 @@ impl Fixture {
         self.settle(outcome);
     }
 
-    pub fn records(&self) -> Vec<CoordinatorRecord> {
+    pub(super) fn records(&self) -> Vec<CoordinatorRecord> {
         self.log.iter().map(|(key, value)| CoordinatorRecord::decode(key, value.as_deref()).unwrap()).collect()
     }
 
-    pub fn state(&self) -> ClassicGroupState {
+    pub(super) fn state(&self) -> ClassicGroupState {
         self.shard.state().classic_group(G).expect("the group exists").state
     }
 
-    pub fn generation(&self) -> i32 {
+    pub(super) fn generation(&self) -> i32 {
         self.shard.state().classic_group(G).expect("the group exists").generation_id
     }
 
     // Requests, in the newest version unless said otherwise.
 
     /// Obtains a member id for a new dynamic member.
-    pub fn new_id(&mut self) -> String {
+    pub(super) fn new_id(&mut self) -> String {
         let response = self.join(join(""));
         assert_eq!(response.error, KafkaError::MemberIdRequired);
         response.member_id
     }
 
-    pub fn join(&mut self, request: JoinGroupRequest) -> JoinGroupResponse {
+    pub(super) fn join(&mut self, request: JoinGroupRequest) -> JoinGroupResponse {
         joined(self.call(at_version(9, request)))
     }
 
-    pub fn send_join(&mut self, request: JoinGroupRequest) -> RequestToken {
+    pub(crate) fn send_join(&mut self, request: JoinGroupRequest) -> RequestToken {
         self.send(at_version(9, request))
     }
 
-    pub fn take_join(&mut self, token: RequestToken) -> JoinGroupResponse {
+    pub(crate) fn take_join(&mut self, token: RequestToken) -> JoinGroupResponse {
         joined(self.take(token).expect("the join is answered"))
     }
 
-    pub fn send_sync(&mut self, request: SyncGroupRequest) -> RequestToken {
+    pub(crate) fn send_sync(&mut self, request: SyncGroupRequest) -> RequestToken {
         self.send(GroupRequest::SyncGroup(request))
     }
 
-    pub fn take_sync(&mut self, token: RequestToken) -> SyncGroupResponse {
+    pub(crate) fn take_sync(&mut self, token: RequestToken) -> SyncGroupResponse {
         match self.take(token) {
             Some(GroupResponse::SyncGroup(response)) => response,
             other => panic!("{other:?}"),
         }
     }
 
-    pub fn sync(&mut self, request: SyncGroupRequest) -> SyncGroupResponse {
+    pub(super) fn sync(&mut self, request: SyncGroupRequest) -> SyncGroupResponse {
         let token = self.send_sync(request);
         self.take_sync(token)
     }
 
-    pub fn heartbeat(&mut self, member_id: &str, generation_id: i32) -> KafkaError {
+    pub(super) fn heartbeat(&mut self, member_id: &str, generation_id: i32) -> KafkaError {
         let request =
             HeartbeatRequest { group_id: G.into(), generation_id, member_id: member_id.into(), ..Default::default() };
         match self.call(GroupRequest::Heartbeat(request)) {
@@ -228,19 +228,19 @@ impl Fixture {
         }
     }
 
-    pub fn leave(&mut self, members: Vec<LeavingMember>) -> LeaveGroupResponse {
+    pub(super) fn leave(&mut self, members: Vec<LeavingMember>) -> LeaveGroupResponse {
         match self.call(GroupRequest::LeaveGroup(LeaveGroupRequest { group_id: G.into(), members })) {
             GroupResponse::LeaveGroup(response) => response,
             other => panic!("{other:?}"),
         }
     }
 
-    pub fn commit_offset(&mut self, request: OffsetCommitRequest) -> KafkaError {
+    pub(super) fn commit_offset(&mut self, request: OffsetCommitRequest) -> KafkaError {
         let token = self.send(GroupRequest::OffsetCommit(version(10), request));
         self.take_commit(token)
     }
 
-    pub fn take_commit(&mut self, token: RequestToken) -> KafkaError {
+    pub(crate) fn take_commit(&mut self, token: RequestToken) -> KafkaError {
         match self.take(token) {
             Some(GroupResponse::OffsetCommit(response)) => response.topics[0].partitions[0].1,
             other => panic!("{other:?}"),
@@ -248,7 +248,7 @@ impl Fixture {
     }
 
     /// The committed offset of partition 0 of `topic` as clients see it.
-    pub fn committed(&self, topic: &str) -> i64 {
+    pub(super) fn committed(&self, topic: &str) -> i64 {
         let topics = Some(vec![OffsetFetchTopic { name: topic.into(), partitions: vec![0], ..Default::default() }]);
         let request = OffsetFetchRequest { group_id: G.into(), topics, member_epoch: -1, ..Default::default() };
         let response = self.shard.state().offset_fetch(&request);
@@ -256,13 +256,13 @@ impl Fixture {
     }
 
     /// Forms a stable group of `count` dynamic members, led by the first. Returns their ids and the generation.
-    pub fn stable(&mut self, count: usize) -> (Vec<String>, i32) {
+    pub(super) fn stable(&mut self, count: usize) -> (Vec<String>, i32) {
         let ids: Vec<String> = (0..count).map(|_| self.new_id()).collect();
         self.rebalance(&ids)
     }
 
     /// Makes all of `ids` rejoin and sync. Returns the ids and the new generation.
-    pub fn rebalance(&mut self, ids: &[String]) -> (Vec<String>, i32) {
+    pub(super) fn rebalance(&mut self, ids: &[String]) -> (Vec<String>, i32) {
         let tokens: Vec<RequestToken> = ids.iter().map(|id| self.send_join(join(id))).collect();
         let responses: Vec<Option<GroupResponse>> = tokens.iter().map(|token| self.take(*token)).collect();
         // The first member may have completed a generation alone before the others joined, so it has to join again.
@@ -301,16 +301,16 @@ fn joined(response: GroupResponse) -> JoinGroupResponse {
     }
 }
 
-pub fn version(api_version: i16) -> Requester {
+pub(super) fn version(api_version: i16) -> Requester {
     Requester { api_version, client_id: "client".into(), client_host: "/127.0.0.1".into() }
 }
 
-pub fn at_version(api_version: i16, request: JoinGroupRequest) -> GroupRequest {
+pub(crate) fn at_version(api_version: i16, request: JoinGroupRequest) -> GroupRequest {
     GroupRequest::JoinGroup(version(api_version), request)
 }
 
 /// A consumer of topic `t` with protocols `range` and `roundrobin`.
-pub fn join(member_id: &str) -> JoinGroupRequest {
+pub(super) fn join(member_id: &str) -> JoinGroupRequest {
     JoinGroupRequest {
         group_id: G.into(),
         session_timeout_ms: 10_000,
@@ -322,16 +322,16 @@ pub fn join(member_id: &str) -> JoinGroupRequest {
     }
 }
 
-pub fn static_join(member_id: &str, instance_id: &str) -> JoinGroupRequest {
+pub(crate) fn static_join(member_id: &str, instance_id: &str) -> JoinGroupRequest {
     JoinGroupRequest { group_instance_id: Some(instance_id.into()), ..join(member_id) }
 }
 
-pub fn protocols(names: &[&str], topics: &[&str]) -> Vec<JoinGroupProtocol> {
+pub(super) fn protocols(names: &[&str], topics: &[&str]) -> Vec<JoinGroupProtocol> {
     names.iter().map(|name| JoinGroupProtocol { name: (*name).into(), metadata: subscription(topics) }).collect()
 }
 
 /// A consumer's subscription, version 3.
-pub fn subscription(topics: &[&str]) -> Bytes {
+pub(super) fn subscription(topics: &[&str]) -> Bytes {
     let subscription = ConsumerProtocolSubscription {
         topics: topics.iter().map(|topic| (*topic).to_owned()).collect(),
         ..Default::default()
@@ -342,20 +342,20 @@ pub fn subscription(topics: &[&str]) -> Bytes {
     out.freeze()
 }
 
-pub fn sync(member_id: &str, generation_id: i32) -> SyncGroupRequest {
+pub(super) fn sync(member_id: &str, generation_id: i32) -> SyncGroupRequest {
     SyncGroupRequest { group_id: G.into(), generation_id, member_id: member_id.into(), ..Default::default() }
 }
 
-pub fn assignments(ids: &[String]) -> Vec<(String, Bytes)> {
+pub(super) fn assignments(ids: &[String]) -> Vec<(String, Bytes)> {
     ids.iter().map(|id| (id.clone(), Bytes::from(format!("for {id}")))).collect()
 }
 
-pub fn leaving(member_id: &str) -> LeavingMember {
+pub(super) fn leaving(member_id: &str) -> LeavingMember {
     LeavingMember { member_id: member_id.into(), ..Default::default() }
 }
 
 /// A commit of partition 0 of `topic` from outside the group.
-pub fn commit(topic: &str, offset: i64) -> OffsetCommitRequest {
+pub(super) fn commit(topic: &str, offset: i64) -> OffsetCommitRequest {
     let partitions = vec![OffsetCommitPartition { partition: 0, offset, leader_epoch: 5, metadata: Some("m".into()) }];
     OffsetCommitRequest {
         group_id: G.into(),
@@ -367,6 +367,6 @@ pub fn commit(topic: &str, offset: i64) -> OffsetCommitRequest {
     }
 }
 
-pub fn commit_as(member_id: &str, generation_id: i32, topic: &str, offset: i64) -> OffsetCommitRequest {
+pub(super) fn commit_as(member_id: &str, generation_id: i32, topic: &str, offset: i64) -> OffsetCommitRequest {
     OffsetCommitRequest { generation_id, member_id: member_id.into(), ..commit(topic, offset) }
 }

@@ -36,7 +36,7 @@ pub(super) struct Credentials {
 
 impl Credentials {
     /// `keys` holds the same properties as `settings`, and the JVM options.
-    pub fn new(settings: Settings<'_>, keys: &Keys) -> Result<Credentials, Exception> {
+    pub(super) fn new(settings: Settings<'_>, keys: &Keys) -> Result<Credentials, Exception> {
         let mut headers = HeaderMap::new();
         if let Some(login) = user_info(settings, keys)? {
             headers.insert(AUTHORIZATION, value(BASIC_SOURCE, &format!("Basic {}", STANDARD.encode(login)))?);
@@ -63,7 +63,7 @@ impl Credentials {
     }
 
     /// Returns the headers of the next request. It waits until a token has been fetched, or the fetch has failed.
-    pub async fn headers(&self) -> Result<HeaderMap, Failure> {
+    pub(super) async fn headers(&self) -> Result<HeaderMap, Failure> {
         let mut headers = self.headers.clone();
         let Some(tokens) = &self.tokens else { return Ok(headers) };
         let wall_ms = || SystemClock::new().now().wall_ms;

@@ -44,7 +44,7 @@ pub(in crate::console) struct SchemaKey {
 }
 
 impl SchemaFormatter {
-    pub fn new(schema_type: SchemaType, properties: &Properties) -> Result<SchemaFormatter, Exception> {
+    pub(crate) fn new(schema_type: SchemaType, properties: &Properties) -> Result<SchemaFormatter, Exception> {
         let settings = Settings::new(properties)?;
         settings.only("use.latest.version", "false")?;
         let deserializer = |part| {
@@ -71,14 +71,14 @@ impl SchemaFormatter {
     }
 
     /// Returns a schema that must be fetched before this record can be written.
-    pub fn missing_schema(&self, record: &ConsumerRecord<'_>) -> Option<SchemaKey> {
+    pub(crate) fn missing_schema(&self, record: &ConsumerRecord<'_>) -> Option<SchemaKey> {
         let mut named = self.parts.iter().filter_map(|(part, _)| self.unframed(record, *part)?.ok());
         named.find(|(wanted, _)| !self.schemas.lock().contains_key(wanted)).map(|(wanted, _)| wanted)
     }
 
     /// Fetches a schema into the cache. Fails only if the registry is unavailable, which must not cause records to be
     /// skipped. Other errors are cached, and reported for each affected record.
-    pub async fn fetch(&self, wanted: SchemaKey) -> Result<(), Exception> {
+    pub(crate) async fn fetch(&self, wanted: SchemaKey) -> Result<(), Exception> {
         let message = format!("Error retrieving {} schema for id {}", self.schema_type.language(), wanted.id);
         let schema = match self.load(&wanted).await {
             Err(failed) if !failed.is_schema_error => return Err(failed.during(message)),
@@ -100,7 +100,7 @@ impl SchemaFormatter {
     }
 
     /// Writes the complete line or nothing. Precondition: [`Self::missing_schema`] returns `None`.
-    pub fn write(&self, record: &ConsumerRecord<'_>, out: &mut Vec<u8>) -> Result<(), Exception> {
+    pub(crate) fn write(&self, record: &ConsumerRecord<'_>, out: &mut Vec<u8>) -> Result<(), Exception> {
         let mut columns = Vec::new();
         if self.is_on("print.timestamp") {
             columns.push(timestamp(record).into_bytes());

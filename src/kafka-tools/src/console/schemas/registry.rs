@@ -109,7 +109,7 @@ impl Registry {
         self.call(path, query, None).await
     }
 
-    pub async fn post(&self, path: &[&str], query: &[(&str, &str)], body: &Value) -> Result<Value, RegistryError> {
+    pub(crate) async fn post(&self, path: &[&str], query: &[(&str, &str)], body: &Value) -> Result<Value, RegistryError> {
         self.call(path, query, Some(body)).await
     }
 

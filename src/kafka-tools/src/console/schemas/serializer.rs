@@ -28,7 +28,7 @@ enum KeySerializer {
 }
 
 impl Serializers {
-    pub async fn new(schema_type: SchemaType, properties: &Properties) -> Result<Serializers, Exception> {
+    pub(crate) async fn new(schema_type: SchemaType, properties: &Properties) -> Result<Serializers, Exception> {
         let settings = Settings::new(properties)?;
         let registry = Registry::new(settings)?;
         let value = Serializer::new(schema_type, Part::Value, settings, &registry).await?;
@@ -41,7 +41,7 @@ impl Serializers {
         Ok(Serializers { registry, key, value })
     }
 
-    pub async fn serialize(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) -> Result<[Bytes; 2], Exception> {
+    pub(crate) async fn serialize(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) -> Result<[Bytes; 2], Exception> {
         let key = match (key.map(String::from_utf8_lossy), &mut self.key) {
             (Some(text), KeySerializer::Plain(serialize)) => Some(serialize(&text)?),
             (Some(text), KeySerializer::BySchema(serializer)) => serializer.serialize(&self.registry, &text).await?,

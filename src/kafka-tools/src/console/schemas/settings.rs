@@ -51,19 +51,19 @@ pub(super) enum SubjectStrategy {
 }
 
 impl<'a> Settings<'a> {
-    pub fn new(properties: &'a Properties) -> Result<Settings<'a>, Exception> {
+    pub(super) fn new(properties: &'a Properties) -> Result<Settings<'a>, Exception> {
         let settings = Settings(properties);
         FIXED.iter().try_for_each(|(key, value)| settings.only(key, value))?;
         Ok(settings)
     }
 
     /// Returns the trimmed value, or `None` if it is missing or empty.
-    pub fn get(self, key: &str) -> Option<&'a str> {
+    pub(super) fn get(self, key: &str) -> Option<&'a str> {
         self.0.get(key).map(|value| value.trim()).filter(|value| !value.is_empty())
     }
 
     /// Fails unless the property is unset or has the value `allowed`.
-    pub fn only(self, key: &str, allowed: &str) -> Result<(), Exception> {
+    pub(super) fn only(self, key: &str, allowed: &str) -> Result<(), Exception> {
         match self.get(key) {
             Some(value) if value.eq_ignore_ascii_case(allowed) => Ok(()),
             Some(_) if allowed.is_empty() => Err(self.invalid(key, "it is not implemented; leave it out")),
@@ -72,16 +72,16 @@ impl<'a> Settings<'a> {
         }
     }
 
-    pub fn flag(self, key: &str, default: bool) -> Result<bool, Exception> {
+    pub(super) fn flag(self, key: &str, default: bool) -> Result<bool, Exception> {
         let flag = self.get(key).map_or(Ok(default), |value| value.to_ascii_lowercase().parse());
         flag.map_err(|_| self.invalid(key, "Expected value to be either true or false"))
     }
 
-    pub fn number<T: FromStr>(self, key: &str) -> Result<Option<T>, Exception> {
+    pub(super) fn number<T: FromStr>(self, key: &str) -> Result<Option<T>, Exception> {
         self.get(key).map(str::parse).transpose().map_err(|_| self.invalid(key, "Not a number of type INT"))
     }
 
-    pub fn subject_strategy(self, part: Part) -> Result<SubjectStrategy, Exception> {
+    pub(crate) fn subject_strategy(self, part: Part) -> Result<SubjectStrategy, Exception> {
         const PACKAGE: &str = "io.confluent.kafka.serializers.subject.";
         let key = format!("{part}.subject.name.strategy");
         match self.get(&key).map(|class| class.strip_prefix(PACKAGE)) {
@@ -97,7 +97,7 @@ impl<'a> Settings<'a> {
     }
 
     /// Creates an error that includes the property's value. Precondition: the value is not a secret.
-    pub fn invalid(self, key: &str, why: &str) -> Exception {
+    pub(super) fn invalid(self, key: &str, why: &str) -> Exception {
         let value = ottla_config::secrets::shown(key, self.get(key).unwrap_or_default());
         config_error(format!("Invalid value {value} for configuration {key}: {why}"))
     }

@@ -6,7 +6,7 @@ use ottla_coordinator::share_state::{ShareState, StateBatch};
 use ottla_seed_runner::find_bugs;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bug {
+pub(super) enum Bug {
     /// A member gets a successful response although the coordinator has failed.
     FailedWriteConfirmed,
     /// A new leader takes only the start offset.
@@ -49,12 +49,12 @@ const ALL: [(Bug, &str); 14] = [
 ];
 
 impl World {
-    pub fn planted_settings(&self) -> Settings {
+    pub(crate) fn planted_settings(&self) -> Settings {
         let delivery_limit = self.settings.delivery_limit + i16::from(self.has(Bug::LimitOffByOne));
         Settings { delivery_limit, ..self.settings }
     }
 
-    pub fn plant_in_state(&self, state: &mut ShareState) {
+    pub(crate) fn plant_in_state(&self, state: &mut ShareState) {
         match (self.bug, state.batches.first().copied()) {
             (Some(Bug::BatchesNotLoaded), _) => state.batches.clear(),
             (Some(Bug::CountsNotLoaded), _) => state.batches.iter_mut().for_each(|batch| batch.delivery_count = 0),

@@ -9,7 +9,7 @@ use crate::share_partition::{AcquireRequest, Acquired, LogBatch};
 const MEMBERS: usize = 3;
 
 /// Records that a member believes it has acquired.
-pub struct Holding {
+pub(super) struct Holding {
     member: usize,
     leader_epoch: i32,
     acquired: Acquired,
@@ -17,7 +17,7 @@ pub struct Holding {
 
 impl Leader {
     /// Records a confirmed acknowledgement, which this leader must respect.
-    pub fn learn(&mut self, offset: i64, count: i16, kind: i8) {
+    pub(super) fn learn(&mut self, offset: i64, count: i16, kind: i8) {
         self.counts.insert(offset, count);
         self.locks.remove(&offset);
         if kind != RELEASE {
@@ -27,7 +27,7 @@ impl Leader {
 }
 
 impl World {
-    pub fn fetch(&mut self, index: usize) {
+    pub(super) fn fetch(&mut self, index: usize) {
         let (member, settings, now) = (self.below(MEMBERS), self.planted_settings(), at(self.now_ms));
         let wanted = AcquireRequest {
             member_id: member.to_string().into(),
@@ -76,7 +76,7 @@ impl World {
     }
 
     /// Makes a member acknowledge records that it believes it holds.
-    pub fn acknowledge(&mut self) {
+    pub(super) fn acknowledge(&mut self) {
         let which = self.below(self.holdings.len().max(1));
         let Some(Holding { member, leader_epoch, acquired }) = self.holdings.get(which) else { return };
         let (member, offsets) = (*member, acquired.offsets);
@@ -115,7 +115,7 @@ impl World {
     }
 
     /// Confirms an acknowledgement to a member. The current leader must respect it too.
-    pub fn confirm(&mut self, index: usize, offset: i64, count: i16, kind: i8) {
+    pub(super) fn confirm(&mut self, index: usize, offset: i64, count: i16, kind: i8) {
         self.leaders[index].learn(offset, count, kind);
         let known = self.confirmed.entry(offset).or_insert((count, kind));
         if known.1 == RELEASE {
@@ -127,7 +127,7 @@ impl World {
     }
 
     /// Closes a member's connection.
-    pub fn leave(&mut self, index: usize) {
+    pub(super) fn leave(&mut self, index: usize) {
         let (member, settings) = (self.below(MEMBERS), self.planted_settings());
         let freed = if self.has(Bug::LeavingFreesAll) { 0..MEMBERS } else { member..member + 1 };
         let leader = &mut self.leaders[index];

@@ -23,12 +23,12 @@ use ottla_seed_runner::Seeds;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub const SEEDS: u64 = 400;
+pub(super) const SEEDS: u64 = 400;
 const EVENTS: usize = 500;
 const TOPIC: Uuid = Uuid::from_u128(7);
 
 /// A broker that is the leader, or believes that it is.
-pub struct Leader {
+pub(super) struct Leader {
     pub core: SharePartition,
     pub epoch: i32,
     /// For the write in flight, the length up to which the coordinator's log must be committed.
@@ -44,7 +44,7 @@ pub struct Leader {
     pub unconfirmed: Vec<(WriteId, i64, i16, i8)>,
 }
 
-pub struct World {
+pub(super) struct World {
     pub rng: Rng,
     pub bug: Option<Bug>,
     pub has_faults: bool,
@@ -120,11 +120,11 @@ impl World {
         world
     }
 
-    pub fn below(&mut self, bound: usize) -> usize {
+    pub(super) fn below(&mut self, bound: usize) -> usize {
         self.rng.below(bound as u64) as usize
     }
 
-    pub fn has(&self, bug: Bug) -> bool {
+    pub(super) fn has(&self, bug: Bug) -> bool {
         self.bug == Some(bug)
     }
 
@@ -317,7 +317,7 @@ impl World {
     }
 }
 
-pub fn run(seed: u64, bug: Option<Bug>) -> Result<BTreeSet<&'static str>, String> {
+pub(super) fn run(seed: u64, bug: Option<Bug>) -> Result<BTreeSet<&'static str>, String> {
     Ok(World::new(seed, bug).run())
 }
 

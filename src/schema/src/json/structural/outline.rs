@@ -79,7 +79,7 @@ impl Class {
         })
     }
 
-    pub fn is_combination(self) -> bool {
+    pub(crate) fn is_combination(self) -> bool {
         matches!(self, Class::AllOf | Class::AnyOf | Class::OneOf)
     }
 }
@@ -99,11 +99,11 @@ pub(super) struct Scope {
 }
 
 impl Scope {
-    pub fn root(draft: Draft) -> Scope {
+    pub(super) fn root(draft: Draft) -> Scope {
         Scope { draft, target: std::ptr::null(), is_in_reference: false }
     }
 
-    pub fn is_recent(self) -> bool {
+    pub(super) fn is_recent(self) -> bool {
         self.draft > Draft::Seven
     }
 }
@@ -140,20 +140,20 @@ impl<'a> Outline<'a> {
         }
     }
 
-    pub fn get(&self, keyword: &str) -> Option<&'a Json> {
+    pub(super) fn get(&self, keyword: &str) -> Option<&'a Json> {
         self.keywords.contains(&keyword).then(|| self.sibling(keyword))?
     }
 
-    pub fn annotation(&self, keyword: &str) -> Option<&'a Json> {
+    pub(crate) fn annotation(&self, keyword: &str) -> Option<&'a Json> {
         self.is_complete.then(|| self.sibling(keyword))?
     }
 
     /// Returns a keyword of the same JSON object, whichever outline it belongs to.
-    pub fn sibling(&self, keyword: &str) -> Option<&'a Json> {
+    pub(super) fn sibling(&self, keyword: &str) -> Option<&'a Json> {
         entries(Some(self.source))?.get(keyword)
     }
 
-    pub fn has_default(&self) -> bool {
+    pub(super) fn has_default(&self) -> bool {
         let counts = |value: &Json| !(self.scope.is_recent() && *value == Json::Null);
         self.class != Class::Reference && self.annotation("default").is_some_and(counts)
     }
@@ -216,11 +216,11 @@ pub(super) struct Outlines<'a> {
 }
 
 impl<'a> Outlines<'a> {
-    pub fn new(links: Links<'a>, memory: Memory) -> Outlines<'a> {
+    pub(super) fn new(links: Links<'a>, memory: Memory) -> Outlines<'a> {
         Outlines { links, built: HashMap::new(), memory }
     }
 
-    pub fn of(&mut self, json: &'a Json, scope: Scope, work: &mut Work) -> Result<Rc<Outline<'a>>, Invalid> {
+    pub(super) fn of(&mut self, json: &'a Json, scope: Scope, work: &mut Work) -> Result<Rc<Outline<'a>>, Invalid> {
         let key = (std::ptr::from_ref(json), scope.target);
         if let Some(outline) = self.built.get(&key) {
             return Ok(outline.clone());
@@ -231,7 +231,7 @@ impl<'a> Outlines<'a> {
     }
 
     /// Follows one `$ref`. Confluent does not follow a second one that the target consists of.
-    pub fn follow(&mut self, outline: &Rc<Outline<'a>>, work: &mut Work) -> Result<Rc<Outline<'a>>, Invalid> {
+    pub(super) fn follow(&mut self, outline: &Rc<Outline<'a>>, work: &mut Work) -> Result<Rc<Outline<'a>>, Invalid> {
         let link = self.links.get(&std::ptr::from_ref(outline.source)).filter(|_| outline.class == Class::Reference);
         let Some(&link) = link else { return Ok(outline.clone()) };
         self.of(

@@ -7,7 +7,7 @@ use crate::json::node::{Graph, ROOT};
 use crate::json_text::Json;
 
 #[derive(Clone, Copy, Debug)]
-pub enum Unportable {
+pub(crate) enum Unportable {
     BooleanBound,
     BooleanItems,
     TupleInItems,

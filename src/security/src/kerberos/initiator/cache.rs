@@ -10,7 +10,7 @@ use crate::kerberos::name::Principal;
 use ottla_os::{environment, locations};
 
 /// Returns the default path of a user's ticket cache.
-pub fn default_path(user_id: u32) -> String {
+pub(crate) fn default_path(user_id: u32) -> String {
     if locations::HAS_TICKET_CACHE_IN_HOME {
         let [home, user] = [environment::HOME, environment::USER].map(|name| std::env::var(name).unwrap_or_default());
         return format!("{home}{}krb5cc_{user}", std::path::MAIN_SEPARATOR);
@@ -19,7 +19,7 @@ pub fn default_path(user_id: u32) -> String {
 }
 
 /// Resolves a cache name, which may have a type prefix and MIT's placeholders, to a file path.
-pub fn path(name: &str, user_id: u32) -> Result<String, TicketError> {
+pub(super) fn path(name: &str, user_id: u32) -> Result<String, TicketError> {
     let path =
         match name.split_once(':').filter(|(kind, _)| !kind.contains('/') && locations::after_drive(name).is_none()) {
             Some((kind, path)) if kind.eq_ignore_ascii_case("FILE") => path,
@@ -38,7 +38,7 @@ pub fn path(name: &str, user_id: u32) -> Result<String, TicketError> {
 }
 
 /// Returns the TGT for the default principal's own realm. If there are several, the one that expires last is chosen.
-pub fn tgt(bytes: &[u8]) -> Result<Credential, CacheError> {
+pub(crate) fn tgt(bytes: &[u8]) -> Result<Credential, CacheError> {
     let Some((&[5, version @ (3 | 4)], rest)) = bytes.split_first_chunk() else {
         return Err(CacheError::UnknownFormat);
     };

@@ -9,7 +9,7 @@ const TICKET_GRANTING_SERVICE: &str = "krbtgt";
 
 /// A ticket with its session key. Times are in ms since the epoch.
 #[derive(Clone, Debug)]
-pub struct Credential {
+pub(super) struct Credential {
     pub client: Principal,
     pub server: Principal,
     pub ticket: Ticket,
@@ -22,11 +22,11 @@ pub struct Credential {
 }
 
 impl Credential {
-    pub fn is_valid(&self, wall_ms: i64) -> bool {
+    pub(super) fn is_valid(&self, wall_ms: i64) -> bool {
         wall_ms < self.end_ms
     }
 
-    pub fn authenticator(&self, checksum: Checksum, micros: i64) -> Authenticator {
+    pub(crate) fn authenticator(&self, checksum: Checksum, micros: i64) -> Authenticator {
         let (ctime, cusec) = Time::from_micros(micros);
         Authenticator {
             crealm: self.client.realm.clone(),
@@ -40,17 +40,17 @@ impl Credential {
     }
 }
 
-pub fn name(name_type: i32, principal: &Principal) -> PrincipalName {
+pub(super) fn name(name_type: i32, principal: &Principal) -> PrincipalName {
     PrincipalName { name_type, name_string: principal.components.clone() }
 }
 
 /// Returns `krbtgt/to@from`. The KDCs of `from` issue its tickets, and those of `to` accept them.
-pub fn ticket_granting_service(to: &str, from: &str) -> Principal {
+pub(crate) fn ticket_granting_service(to: &str, from: &str) -> Principal {
     Principal::new(&[TICKET_GRANTING_SERVICE, to], from)
 }
 
 /// Returns the realm that accepts tickets for `service`, if that is a ticket-granting service.
-pub fn granting_realm(service: &Principal) -> Option<&str> {
+pub(crate) fn granting_realm(service: &Principal) -> Option<&str> {
     match &service.components[..] {
         [first, realm] if first == TICKET_GRANTING_SERVICE => Some(realm),
         _ => None,

@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 /// The timeout of one query to one name server. It is the default of `resolv.conf`.
-pub const TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of name servers to query, as in `resolv.conf`.
 const SERVERS_MAX: usize = 3;
 /// The maximum number of KDCs to try. A large domain has hundreds, and each unresponsive one costs a timeout.
@@ -20,7 +20,7 @@ const SRV: [u8; 4] = [0, 33, 0, 1];
 const HEADER_BYTES: usize = 12;
 
 /// Returns the hosts and ports of a realm's KDCs, in order of preference.
-pub fn kdcs(realm: &str, servers: &[SocketAddr], limit: Duration) -> Vec<(String, u16)> {
+pub(crate) fn kdcs(realm: &str, servers: &[SocketAddr], limit: Duration) -> Vec<(String, u16)> {
     let of_protocol = |protocol| {
         let query = query(crate::random(), &format!("_kerberos.{protocol}.{realm}"))?;
         let found = servers.iter().take(SERVERS_MAX).find_map(|server| ask(*server, &query, limit));
@@ -39,7 +39,7 @@ fn ask(server: SocketAddr, query: &[u8], limit: Duration) -> Option<Vec<(String,
 }
 
 /// Encodes an SRV query. Returns `None` if `name` is not a valid DNS name.
-pub fn query(id: [u8; 2], name: &str) -> Option<Vec<u8>> {
+pub(super) fn query(id: [u8; 2], name: &str) -> Option<Vec<u8>> {
     // The header requests recursion, and announces one question.
     let mut query = [&id[..], &[1, 0, 0, 1, 0, 0, 0, 0, 0, 0]].concat();
     for label in name.split('.') {
@@ -51,7 +51,7 @@ pub fn query(id: [u8; 2], name: &str) -> Option<Vec<u8>> {
 }
 
 /// Parses an SRV response. Returns `None` if the server reports a failure, or the response does not match the query.
-pub fn targets(query: &[u8], response: &[u8]) -> Option<Vec<(String, u16)>> {
+pub(super) fn targets(query: &[u8], response: &[u8]) -> Option<Vec<(String, u16)>> {
     const NO_SUCH_NAME: u8 = 3;
     let question = response.get(HEADER_BYTES..query.len())?;
     let is_ours = response[..2] == query[..2] && question.eq_ignore_ascii_case(&query[HEADER_BYTES..]);

@@ -10,7 +10,7 @@ use crate::kerberos::name::Principal;
 use ottla_config::ConfigError;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum TicketError {
+pub(crate) enum TicketError {
     // Transient causes.
     #[error("no KDC of {} can be reached ({})", .realm.escape_debug(), .failures.join("; "))]
     Unreachable { realm: String, failures: Vec<String> },
@@ -68,7 +68,7 @@ pub enum TicketError {
 
 impl TicketError {
     /// Returns the error code, if the KDC has rejected the request.
-    pub fn code(&self) -> Option<ErrorCode> {
+    pub(crate) fn code(&self) -> Option<ErrorCode> {
         match self {
             TicketError::Rejected { code, .. } => Some(*code),
             TicketError::WithKeyVersion { cause, .. } | TicketError::AfterWrongKey(cause) => cause.code(),
@@ -77,7 +77,7 @@ impl TicketError {
     }
 
     /// Whether the KDC has a different key for the client. Repeating such a login may lock the account.
-    pub fn is_wrong_key(&self) -> bool {
+    pub(crate) fn is_wrong_key(&self) -> bool {
         match self {
             TicketError::WrongKey(_) | TicketError::AfterWrongKey(_) => true,
             TicketError::WithKeyVersion { cause, .. } => cause.is_wrong_key(),
@@ -88,7 +88,7 @@ impl TicketError {
 
 /// Why a ticket cache has no usable TGT. The message continues the sentence "the ticket cache PATH …".
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum CacheError {
+pub(crate) enum CacheError {
     /// Reading the file failed with this I/O error.
     #[error("cannot be read: {0}")]
     Unreadable(String),

@@ -31,7 +31,7 @@ const UNLIMITED: Time = Time(0);
 const BAD_OPTION: ErrorCode = ErrorCode(13);
 
 /// The I/O, clock and randomness that a login needs.
-pub trait Environment {
+pub(super) trait Environment {
     /// Sends a request to one of the realm's KDCs, and returns its reply.
     fn ask(&mut self, realm: &str, request: &[u8]) -> Result<Vec<u8>>;
 
@@ -45,7 +45,7 @@ pub trait Environment {
 type Result<T> = std::result::Result<T, TicketError>;
 
 /// Runs the exchanges with the settings of `krb5.conf`.
-pub struct Exchanges {
+pub(crate) struct Exchanges {
     config: Config,
     as_types: Vec<i32>,
     tgs_types: Vec<i32>,
@@ -54,7 +54,7 @@ pub struct Exchanges {
 }
 
 impl Exchanges {
-    pub fn new(config: Config) -> crate::Result<Exchanges> {
+    pub(crate) fn new(config: Config) -> crate::Result<Exchanges> {
         let lifetime = config.ticket_lifetime()?.filter(|lifetime| !lifetime.is_zero());
         Ok(Exchanges {
             as_types: config.as_types()?,
@@ -67,7 +67,7 @@ impl Exchanges {
 
     /// Gets a TGT by the AS exchange. Several keys are tried, because the KDC may not have the newest one yet during a
     /// rotation, and because a keytab's version numbers may be wrong.
-    pub fn log_in(&self, client: &Principal, keytab: &Keytab, env: &mut impl Environment) -> Result<Credential> {
+    pub(crate) fn log_in(&self, client: &Principal, keytab: &Keytab, env: &mut impl Environment) -> Result<Credential> {
         let sets = key_sets(keytab, client, &self.as_types);
         let mut failures = Vec::new();
         for set in sets.iter().take(AS_EXCHANGES_MAX) {
@@ -120,13 +120,13 @@ impl Exchanges {
         if tgt.server == service { Ok(tgt) } else { Err(other_service(&tgt.server, &service)) }
     }
 
-    pub fn renew(&self, tgt: &Credential, env: &mut impl Environment) -> Result<Credential> {
+    pub(crate) fn renew(&self, tgt: &Credential, env: &mut impl Environment) -> Result<Credential> {
         let renewed = self.ask_tgs(tgt, &tgt.server, RENEW | RENEWABLE, env)?;
         if renewed.server == tgt.server { Ok(renewed) } else { Err(other_service(&renewed.server, &tgt.server)) }
     }
 
     /// Gets a ticket for `service`, starting at its realm and following referrals.
-    pub fn service_ticket(
+    pub(crate) fn service_ticket(
         &self,
         tgt: &Credential,
         mut service: Principal,
@@ -310,7 +310,7 @@ fn micros(env: &mut impl Environment) -> i64 {
 }
 
 /// Returns the intermediate realms in the name hierarchy (RFC 4120, section 1.2): up to the common parent, then down.
-pub fn hierarchy(from: &str, to: &str) -> Vec<String> {
+pub(crate) fn hierarchy(from: &str, to: &str) -> Vec<String> {
     fn domains(realm: &str) -> Vec<&str> {
         std::iter::once(realm).chain(realm.match_indices('.').map(|(at, _)| &realm[at + 1..])).collect()
     }

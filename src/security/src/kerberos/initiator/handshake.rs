@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 /// Why a login at a listener has failed on the client's side.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum HandshakeError {
+pub(crate) enum HandshakeError {
     #[error("No Kerberos ticket for {host}: {cause}")]
     NoTicket { host: String, cause: Box<TicketError> },
     #[error("The server has not proved that it is {server}: {code}")]
@@ -29,7 +29,7 @@ pub enum HandshakeError {
     Finished,
 }
 
-pub struct Handshake {
+pub(super) struct Handshake {
     credential: Arc<Credential>,
     state: State,
 }
@@ -49,17 +49,17 @@ enum State {
 }
 
 impl Handshake {
-    pub fn new(credential: Arc<Credential>) -> Handshake {
+    pub(super) fn new(credential: Arc<Credential>) -> Handshake {
         Handshake { credential, state: State::First }
     }
 
     /// Returns the ticket if it was in the last message sent.
-    pub fn offered(&self) -> Option<&Arc<Credential>> {
+    pub(super) fn offered(&self) -> Option<&Arc<Credential>> {
         matches!(self.state, State::Offered { .. }).then_some(&self.credential)
     }
 
     /// Processes the server's last message, and returns the next one to send, or `None` if the login has succeeded.
-    pub fn step(
+    pub(super) fn step(
         &mut self,
         response: &[u8],
         micros: i64,

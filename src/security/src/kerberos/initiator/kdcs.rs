@@ -20,9 +20,9 @@ const PORT: u16 = 88;
 const FIRST_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the endpoint that last responded is tried first. The configured order then applies again, because a
 /// fallback KDC may be a replica that is missing new keys.
-pub const PREFERRED_MS: u64 = 60_000;
+pub(crate) const PREFERRED_MS: u64 = 60_000;
 
-pub struct Kdcs {
+pub(crate) struct Kdcs {
     config: Config,
     looks_up: bool,
     /// The preferred endpoint of each realm, and the time when it became preferred.
@@ -43,11 +43,11 @@ enum Transport {
 }
 
 impl Kdcs {
-    pub fn new(config: Config) -> crate::Result<Kdcs> {
+    pub(crate) fn new(config: Config) -> crate::Result<Kdcs> {
         Ok(Kdcs { looks_up: config.looks_up_kdcs()?, config, last_good: BTreeMap::new() })
     }
 
-    pub fn ask(&mut self, realm: &str, request: &[u8], mono_ms: impl Fn() -> u64) -> Result<Vec<u8>, TicketError> {
+    pub(crate) fn ask(&mut self, realm: &str, request: &[u8], mono_ms: impl Fn() -> u64) -> Result<Vec<u8>, TicketError> {
         let timeout = self.config.kdc_timeout(realm)?;
         let tries = self.config.kdc_tries(realm)?;
         let fits_udp = request.len() <= self.config.udp_bytes_max(realm)?;
@@ -138,7 +138,7 @@ fn ask_at(address: SocketAddr, transport: Transport, request: &[u8], limit: Dura
 
 /// Splits the address of a KDC: `host`, `host:port`, `[address]:port` or a bare IPv6 address. Heimdal's prefixes `tcp/`
 /// and `udp/` are ignored.
-pub fn host_and_port(kdc: &str) -> Option<(String, u16)> {
+pub(super) fn host_and_port(kdc: &str) -> Option<(String, u16)> {
     let kdc = kdc.strip_prefix("tcp/").or(kdc.strip_prefix("udp/")).unwrap_or(kdc);
     let (host, port) = match kdc.rsplit_once(':') {
         Some((host, port)) if host.ends_with(']') || !host.contains(':') => (host, port.parse().ok()?),

@@ -11,10 +11,10 @@ use crate::kerberos::keytab::Keytab;
 use crate::kerberos::name::Principal;
 
 /// A login gives up after the KDC has rejected this many keys.
-pub const WRONG_KEYS_MAX: usize = 3;
+pub(crate) const WRONG_KEYS_MAX: usize = 3;
 
 /// Adjacent keytab entries with the same key version and different encryption types.
-pub struct KeySet<'a> {
+pub(crate) struct KeySet<'a> {
     pub kvno: u32,
     /// The keys, with the preferred encryption type first. There is at least one.
     pub keys: Vec<&'a Key>,
@@ -24,7 +24,7 @@ pub struct KeySet<'a> {
 ///
 /// `ktutil` lets users append a key under any version number, so the set with the client's last key is always among the
 /// first [`WRONG_KEYS_MAX`].
-pub fn key_sets<'a>(keytab: &'a Keytab, client: &Principal, etypes: &[i32]) -> Vec<KeySet<'a>> {
+pub(crate) fn key_sets<'a>(keytab: &'a Keytab, client: &Principal, etypes: &[i32]) -> Vec<KeySet<'a>> {
     let mut sets: Vec<KeySet> = Vec::new();
     let entries = keytab.entries_of(client);
     for entry in entries.iter().filter(|entry| etypes.contains(&entry.etype)) {

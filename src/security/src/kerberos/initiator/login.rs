@@ -21,7 +21,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use ottla_config::ConfigError;
 use std::io;
 
-pub const LOGGER: &str = "org.apache.kafka.common.security.kerberos.KerberosLogin";
+pub(super) const LOGGER: &str = "org.apache.kafka.common.security.kerberos.KerberosLogin";
 /// The lower bound of the first backoff after a wrong key, which is otherwise `sasl.kerberos.min.time.before.relogin`.
 const WRONG_KEY_PAUSE_MS_MIN: u64 = 1000;
 const WRONG_KEY_PAUSE_MS_MAX: u64 = 15 * 60 * 1000;
@@ -38,7 +38,7 @@ const INVALID_TGT_ERRORS: [ErrorCode; 7] = [
     ErrorCode(60),
 ];
 
-pub struct Login {
+pub(super) struct Login {
     options: Options,
     service_name: String,
     /// With `useTicketCache`, the path of the cache file, or the reason why the cache is not supported.
@@ -66,7 +66,7 @@ struct WrongKeys {
 }
 
 impl Login {
-    pub fn new(
+    pub(super) fn new(
         options: Options,
         renewal: Renewal,
         user_id: u32,
@@ -102,12 +102,12 @@ impl Login {
         })
     }
 
-    pub fn canonicalizes_hosts(&self) -> bool {
+    pub(crate) fn canonicalizes_hosts(&self) -> bool {
         self.options.config.canonicalizes_hosts()
     }
 
     /// Gets a new ticket for the service on `host`. Also returns the time at which to refresh it.
-    pub fn service_ticket(&mut self, host: &str, env: &mut impl Environment) -> Result<(Credential, i64), TicketError> {
+    pub(crate) fn service_ticket(&mut self, host: &str, env: &mut impl Environment) -> Result<(Credential, i64), TicketError> {
         self.refresh(env);
         let tgt = self.tgt.as_ref().ok_or_else(|| self.failure.clone().expect("refresh leaves a TGT or a failure"))?;
         let config = &self.options.config;

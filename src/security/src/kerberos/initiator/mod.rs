@@ -52,7 +52,7 @@ use std::time::Duration;
 use tickets::{Next, Tickets};
 
 /// One principal's tickets.
-pub struct Initiator {
+pub(crate) struct Initiator {
     shared: Arc<Shared>,
     /// Wakes the thread, which ends when this is dropped.
     wake: SyncSender<()>,
@@ -67,7 +67,7 @@ struct Shared {
 }
 
 /// One authentication attempt to one host.
-pub struct Attempt {
+pub(crate) struct Attempt {
     initiator: Arc<Initiator>,
     host: String,
     /// The handshake, or the reason why there is no ticket for it.
@@ -76,7 +76,7 @@ pub struct Attempt {
 
 impl Initiator {
     /// Reads the keytab, but does not contact a KDC.
-    pub fn new(keys: &Keys, options: Options) -> Result<Initiator> {
+    pub(crate) fn new(keys: &Keys, options: Options) -> Result<Initiator> {
         let kdcs = Kdcs::new(options.config.clone())?;
         let login = Login::new(options, Renewal::new(keys)?, ottla_os::process::user_id(), crate::read_file)?;
         let (wake, wakeups) = sync_channel(1);
@@ -86,7 +86,7 @@ impl Initiator {
     }
 
     /// Starts a login without blocking. Returns `None` while the host's ticket is being fetched.
-    pub fn begin(self: &Arc<Self>, host: &str, wall_ms: i64) -> Option<Attempt> {
+    pub(crate) fn begin(self: &Arc<Self>, host: &str, wall_ms: i64) -> Option<Attempt> {
         let mut ticket = self.shared.tickets.lock().ticket(host, Now { wall_ms, ..self.shared.clock.now() });
         if !matches!(ticket, Some(Ok(_))) && !self.wake() {
             ticket = Some(Err(TicketError::NoThread));
@@ -110,7 +110,7 @@ impl Initiator {
 
 impl Attempt {
     /// Processes the server's last message, and returns the next one to send, or `None` if the login has succeeded.
-    pub fn step(&mut self, response: &[u8], wall_ms: i64) -> std::result::Result<Option<Vec<u8>>, HandshakeError> {
+    pub(crate) fn step(&mut self, response: &[u8], wall_ms: i64) -> std::result::Result<Option<Vec<u8>>, HandshakeError> {
         let host = &self.host;
         let handshake = self
             .handshake
@@ -124,7 +124,7 @@ impl Attempt {
     }
 
     /// Records that the server has rejected the last message. Returns whether a new ticket is likely to be accepted.
-    pub fn rejected(&self) -> bool {
+    pub(crate) fn rejected(&self) -> bool {
         let Some(ticket) = self.handshake.as_ref().ok().and_then(Handshake::offered) else { return false };
         let is_outdated = self.initiator.shared.tickets.lock().rejected(&self.host, ticket);
         self.initiator.wake() && is_outdated

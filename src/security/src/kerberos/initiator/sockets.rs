@@ -5,9 +5,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 
 /// The maximum size of a reply. Active Directory's tickets grow with a user's groups, up to 64 KiB.
-pub const REPLY_BYTES_MAX: usize = 1 << 20;
+pub(super) const REPLY_BYTES_MAX: usize = 1 << 20;
 
-pub fn over_udp(address: SocketAddr, request: &[u8], limit: Duration) -> io::Result<Vec<u8>> {
+pub(crate) fn over_udp(address: SocketAddr, request: &[u8], limit: Duration) -> io::Result<Vec<u8>> {
     let any: IpAddr = if address.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0))?;
     socket.connect(address)?;
@@ -22,7 +22,7 @@ pub fn over_udp(address: SocketAddr, request: &[u8], limit: Duration) -> io::Res
 }
 
 /// The request and the reply each have a length prefix of `PREFIX` bytes.
-pub fn over_tcp<const PREFIX: usize>(address: SocketAddr, request: &[u8], limit: Duration) -> io::Result<Vec<u8>> {
+pub(crate) fn over_tcp<const PREFIX: usize>(address: SocketAddr, request: &[u8], limit: Duration) -> io::Result<Vec<u8>> {
     let deadline = Instant::now() + limit;
     let mut stream = TcpStream::connect_timeout(&address, limit)?;
     stream.set_write_timeout(Some(limit))?;

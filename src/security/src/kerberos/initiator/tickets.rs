@@ -12,14 +12,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Beyond this many hosts, the least recently used one is evicted.
-pub const HOSTS_MAX: usize = 4096;
+pub(crate) const HOSTS_MAX: usize = 4096;
 const IDLE_EVICTION_MS: u64 = 60_000;
 /// How long logins wait for an unresponsive KDC. It is less than `request.timeout.ms`, so that a tool reports the
 /// cause.
 const FETCH_TIMEOUT_MS: u64 = 20_000;
 
 #[derive(Default)]
-pub struct Tickets {
+pub(crate) struct Tickets {
     hosts: BTreeMap<String, Host>,
 }
 
@@ -41,14 +41,14 @@ struct Host {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum Next {
+pub(super) enum Next {
     Fetch(String),
     Wait(Duration),
 }
 
 impl Tickets {
     /// Returns a valid ticket or the reason why there is none, or `None` while it is being fetched.
-    pub fn ticket(&mut self, name: &str, now: Now) -> Option<Result<Arc<Credential>, TicketError>> {
+    pub(crate) fn ticket(&mut self, name: &str, now: Now) -> Option<Result<Arc<Credential>, TicketError>> {
         if self.hosts.len() >= HOSTS_MAX && !self.hosts.contains_key(name) {
             let oldest = self.hosts.iter().min_by_key(|(_, host)| host.last_used_ms).map(|(name, _)| name.clone());
             self.hosts.remove(&oldest.unwrap_or_default());
@@ -63,7 +63,7 @@ impl Tickets {
         host.failure.clone().or_else(silent).map(Err)
     }
 
-    pub fn accepted(&mut self, name: &str) {
+    pub(crate) fn accepted(&mut self, name: &str) {
         if let Some(host) = self.hosts.get_mut(name) {
             host.has_accepted = true;
         }
@@ -71,7 +71,7 @@ impl Tickets {
 
     /// Marks a rejected ticket for replacement, because the host's key may have been rotated. Returns whether that is
     /// the likely cause.
-    pub fn rejected(&mut self, name: &str, ticket: &Arc<Credential>) -> bool {
+    pub(crate) fn rejected(&mut self, name: &str, ticket: &Arc<Credential>) -> bool {
         let is_current = |host: &&mut Host| host.ticket.as_ref().is_some_and(|own| Arc::ptr_eq(own, ticket));
         let Some(host) = self.hosts.get_mut(name).filter(is_current) else { return true };
         host.is_rejected = true;
@@ -79,7 +79,7 @@ impl Tickets {
     }
 
     /// Chooses the next ticket to fetch. Hosts without a valid ticket come first, the least recently tried one first.
-    pub fn next(&mut self, now: Now) -> Next {
+    pub(crate) fn next(&mut self, now: Now) -> Next {
         self.hosts.retain(|_, host| host.valid(now).is_some() || now.mono_ms < host.last_used_ms + IDLE_EVICTION_MS);
         let turn = |host: &Host| (host.due_in_ms(now), host.valid(now).is_some(), host.backoff.until_ms);
         match self.hosts.iter().min_by_key(|(_, host)| turn(host)) {
@@ -91,7 +91,7 @@ impl Tickets {
 
     /// Stores a ticket with its refresh time, or a failure. Returns whether to log it: the failure differs from the
     /// previous one, or the host has recovered.
-    pub fn store(&mut self, name: &str, fetched: Result<(Credential, i64), TicketError>, now: Now) -> bool {
+    pub(crate) fn store(&mut self, name: &str, fetched: Result<(Credential, i64), TicketError>, now: Now) -> bool {
         let Some(host) = self.hosts.get_mut(name) else { return false };
         let before = std::mem::replace(&mut host.failure, fetched.as_ref().err().cloned());
         if let Ok((ticket, refresh_at_ms)) = fetched {

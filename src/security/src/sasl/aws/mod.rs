@@ -63,7 +63,7 @@ enum Format {
 
 impl Login {
     /// Returns `None` if the properties do not ask for IAM.
-    pub fn new(keys: &Keys, open: OpenKeySource) -> Result<Option<Login>> {
+    pub(super) fn new(keys: &Keys, open: OpenKeySource) -> Result<Option<Login>> {
         const HANDLER: &str = "sasl.client.callback.handler.class";
         let (format, handler) = match (keys.get("sasl.mechanism"), keys.get("sasl.login.callback.handler.class")) {
             (Some(MECHANISM), _) => (Format::Json, JSON_HANDLER),
@@ -86,7 +86,7 @@ impl Login {
         Ok(Some(Login { format, source: open(profile)? }))
     }
 
-    pub fn mechanism(&self) -> &'static str {
+    pub(super) fn mechanism(&self) -> &'static str {
         match self.format {
             Format::Json => MECHANISM,
             Format::Bearer => Mechanism::OAuthBearer.name(),
@@ -94,7 +94,7 @@ impl Login {
     }
 
     /// Builds the client's first message for the broker at `host`. It may block.
-    pub fn first(&self, host: &str, wall_ms: i64) -> std::result::Result<String, String> {
+    pub(super) fn first(&self, host: &str, wall_ms: i64) -> std::result::Result<String, String> {
         let (of_host, configured) = (region_in(host), self.source.region().map(str::to_owned));
         let no_region = || format!("The host name {host} contains no AWS region. Set AWS_REGION");
         // The two mechanisms of AWS's library differ in which region they prefer.
@@ -119,7 +119,7 @@ impl Login {
     }
 
     /// Processes the broker's response. Returns a further message to send, or `None` if the login has succeeded.
-    pub fn finish(&self, response: &[u8]) -> std::result::Result<Option<Vec<u8>>, String> {
+    pub(super) fn finish(&self, response: &[u8]) -> std::result::Result<Option<Vec<u8>>, String> {
         match self.format {
             Format::Json if serde_json::from_slice::<Value>(response).is_ok_and(|it| it["version"] == VERSION) => {
                 Ok(None)

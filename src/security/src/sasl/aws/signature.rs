@@ -14,7 +14,7 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'
 type Parameter = (&'static str, String);
 
 /// Returns the query parameters of `GET /` at `host`, including the signature.
-pub fn presign(key: &AccessKey, host: &str, region: &str, wall_ms: i64) -> Vec<Parameter> {
+pub(crate) fn presign(key: &AccessKey, host: &str, region: &str, wall_ms: i64) -> Vec<Parameter> {
     let now = DateTime::from_timestamp_millis(wall_ms).unwrap_or_default();
     let date = format!("{:04}{:02}{:02}", now.year(), now.month(), now.day());
     let time = format!("{date}T{:02}{:02}{:02}Z", now.hour(), now.minute(), now.second());
@@ -36,7 +36,7 @@ pub fn presign(key: &AccessKey, host: &str, region: &str, wall_ms: i64) -> Vec<P
     parameters
 }
 
-pub fn query(parameters: &[Parameter]) -> String {
+pub(super) fn query(parameters: &[Parameter]) -> String {
     let pairs = parameters.iter().map(|(name, value)| format!("{name}={}", utf8_percent_encode(value, ESCAPED)));
     Vec::from_iter(pairs).join("&")
 }

@@ -9,9 +9,9 @@ use crate::sasl::Identity;
 use serde_json::Value;
 
 /// The result of validating a token. The error is sent to the client.
-pub type Verdict = std::result::Result<Identity, &'static str>;
+pub(super) type Verdict = std::result::Result<Identity, &'static str>;
 
-pub struct Rules {
+pub(crate) struct Rules {
     issuer: Option<String>,
     audience: Option<String>,
     /// The claims that name the user, each with its prefix. The first one present in a token is used.
@@ -19,7 +19,7 @@ pub struct Rules {
 }
 
 /// The required token type.
-pub enum TokenType {
+pub(crate) enum TokenType {
     Any,
     /// `Bearer` in the claim `typ`, or else in `token_type`.
     Bearer,
@@ -34,7 +34,7 @@ enum Claim {
 }
 
 impl Rules {
-    pub fn new(options: Options<'_>) -> Result<Rules> {
+    pub(crate) fn new(options: Options<'_>) -> Result<Rules> {
         let issuer = options.owned("valid.issuer.uri");
         if options.flag("check.issuer", true)? && issuer.is_none() {
             return Err(options.invalid("valid.issuer.uri", "must be set, or oauth.check.issuer has to be false"));
@@ -60,7 +60,7 @@ impl Rules {
 
     /// Validates the claims, and returns the user. `user_info` is the response of the userinfo endpoint, if it was
     /// queried.
-    pub fn check_claims(&self, claims: &Value, user_info: Option<&Value>, kind: &TokenType, wall_ms: i64) -> Verdict {
+    pub(crate) fn check_claims(&self, claims: &Value, user_info: Option<&Value>, kind: &TokenType, wall_ms: i64) -> Verdict {
         let ensure = |holds: bool, why| if holds { Ok(()) } else { Err(why) };
         let is = |claim: &Value, expected: &str| text(claim).is_some_and(|text| text == expected);
         let expiry_ms = seconds(&claims["exp"]).ok_or("Expiry not set")?.saturating_mul(1000);
@@ -91,7 +91,7 @@ impl Rules {
     }
 
     /// Returns the user name from the configured claims.
-    pub fn named_user(&self, claims: &Value) -> Option<String> {
+    pub(crate) fn named_user(&self, claims: &Value) -> Option<String> {
         self.names.iter().find_map(|(claim, prefix)| {
             let name = match claim {
                 Claim::Top(name) => text(&claims[name])?,
@@ -158,6 +158,6 @@ fn text(claim: &Value) -> Option<String> {
 }
 
 /// Reads a number of seconds, which some providers encode as a string.
-pub fn seconds(claim: &Value) -> Option<i64> {
+pub(super) fn seconds(claim: &Value) -> Option<i64> {
     claim.as_f64().map(|seconds| seconds as i64).or_else(|| claim.as_str()?.trim().parse().ok())
 }

@@ -16,7 +16,7 @@ use std::time::Duration;
 const LOCATION: &str = "ssl.truststore.location";
 const CERTIFICATES: &str = "ssl.truststore.certificates";
 
-pub struct Endpoint {
+pub(super) struct Endpoint {
     client: Client,
     url: Url,
     time_max: Duration,
@@ -24,13 +24,13 @@ pub struct Endpoint {
 }
 
 /// A token or an assertion: in the options, or in a file that is read for each use.
-pub enum Secret {
+pub(super) enum Secret {
     Text(String),
     File(String),
 }
 
 /// How a listener authenticates to the provider.
-pub enum Authorization {
+pub(super) enum Authorization {
     Nobody,
     Basic(String),
     Bearer(Secret),
@@ -38,7 +38,7 @@ pub enum Authorization {
 
 impl Endpoint {
     /// Returns the endpoint in the option `name`, if that is set.
-    pub fn of(options: Options<'_>, name: &str) -> Result<Option<Endpoint>> {
+    pub(super) fn of(options: Options<'_>, name: &str) -> Result<Option<Endpoint>> {
         let Some(text) = options.get(name) else { return Ok(None) };
         let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
         let url = url.ok_or_else(|| options.invalid(name, "is not an http or https URL"))?;
@@ -58,7 +58,7 @@ impl Endpoint {
 
     /// Like [`Endpoint::of`], for the endpoint that validates tokens. As in Strimzi, it must use HTTPS if a trust store
     /// is set.
-    pub fn of_validator(options: Options<'_>, name: &str) -> Result<Option<Endpoint>> {
+    pub(crate) fn of_validator(options: Options<'_>, name: &str) -> Result<Option<Endpoint>> {
         let has_trust_store = options.get(LOCATION).or(options.get(CERTIFICATES)).is_some();
         match Endpoint::of(options, name)? {
             Some(endpoint) if has_trust_store && endpoint.url.scheme() != "https" => {
@@ -70,17 +70,17 @@ impl Endpoint {
 
     /// Like [`Endpoint::of`], for an endpoint that gets a user's own token. A provider can limit each user there, and one
     /// user's `Retry-After` must not lock out the others.
-    pub fn of_users(options: Options<'_>, name: &str) -> Result<Option<Endpoint>> {
+    pub(crate) fn of_users(options: Options<'_>, name: &str) -> Result<Option<Endpoint>> {
         Ok(Endpoint::of(options, name)?.map(|it| Endpoint { client: it.client.without_pauses(), ..it }))
     }
 
     /// Sends a GET, or a POST if there are `fields`, and returns the response body.
-    pub async fn call(&self, login: Option<&str>, fields: &[(&str, &str)]) -> std::result::Result<Vec<u8>, Failure> {
+    pub(super) async fn call(&self, login: Option<&str>, fields: &[(&str, &str)]) -> std::result::Result<Vec<u8>, Failure> {
         let response = self.client.call(self.request(login, fields)?, RESPONSE_BYTES_MAX, self.time_max).await?;
         provider::body(response).map_err(|failure| without_secrets(failure, login, fields))
     }
 
-    pub fn call_blocking(&self, login: Option<&str>, fields: &[(&str, &str)]) -> std::result::Result<Vec<u8>, Failure> {
+    pub(crate) fn call_blocking(&self, login: Option<&str>, fields: &[(&str, &str)]) -> std::result::Result<Vec<u8>, Failure> {
         let response = self.client.call_blocking(self.request(login, fields)?, RESPONSE_BYTES_MAX, self.time_max)?;
         provider::body(response).map_err(|failure| without_secrets(failure, login, fields))
     }
@@ -143,7 +143,7 @@ fn trust(options: Options<'_>) -> Result<BTreeMap<String, String>> {
 impl Secret {
     /// Returns the value of the option `name`, or the file in `name.location`. The file takes precedence, and must
     /// exist.
-    pub fn of(options: Options<'_>, name: &str) -> Result<Option<Secret>> {
+    pub(super) fn of(options: Options<'_>, name: &str) -> Result<Option<Secret>> {
         let location = format!("{name}.location");
         let Some(path) = options.owned(&location) else { return Ok(options.owned(name).map(Secret::Text)) };
         options.check_allowed(&location, &format!("file:{path}"))?;
@@ -152,7 +152,7 @@ impl Secret {
         Ok(Some(file))
     }
 
-    pub fn read(&self) -> std::result::Result<String, Failure> {
+    pub(super) fn read(&self) -> std::result::Result<String, Failure> {
         match self {
             Secret::Text(text) => Ok(text.clone()),
             Secret::File(path) => match crate::read_file(path) {
@@ -164,7 +164,7 @@ impl Secret {
 }
 
 impl Authorization {
-    pub fn of(options: Options<'_>) -> Result<Authorization> {
+    pub(super) fn of(options: Options<'_>) -> Result<Authorization> {
         match (options.get("client.id"), Secret::of(options, "server.bearer.token")?) {
             (Some(_), Some(_)) => {
                 Err(options.invalid("client.id", "is set together with oauth.server.bearer.token: use one"))
@@ -177,7 +177,7 @@ impl Authorization {
     }
 
     /// Returns the value of the `Authorization` header. It may read a file.
-    pub fn header(&self) -> std::result::Result<Option<String>, Failure> {
+    pub(super) fn header(&self) -> std::result::Result<Option<String>, Failure> {
         Ok(match self {
             Authorization::Nobody => None,
             Authorization::Basic(header) => Some(header.clone()),
@@ -186,6 +186,6 @@ impl Authorization {
     }
 }
 
-pub fn basic(id: &str, secret: &str) -> String {
+pub(super) fn basic(id: &str, secret: &str) -> String {
     format!("Basic {}", STANDARD.encode(format!("{id}:{secret}")))
 }

@@ -29,7 +29,7 @@ const REQUESTS_MAX: usize = 64;
 /// anyway.
 const TIME_MAX: Duration = Duration::from_secs(60);
 
-pub struct Introspection {
+pub(crate) struct Introspection {
     provider: Arc<Provider>,
     handle: Handle,
     /// This is `None` only during `drop`.
@@ -49,20 +49,20 @@ struct Provider {
 }
 
 /// The provider's introspection and userinfo responses for a token.
-pub struct Responses {
+pub(crate) struct Responses {
     pub claims: Value,
     pub user_info: Option<Value>,
 }
 
 /// Receives the result of an introspection. It stays empty after a failure.
-pub type Reply = Arc<OnceLock<Responses>>;
+pub(crate) type Reply = Arc<OnceLock<Responses>>;
 
 /// A running token introspection, which completes when the login can continue. Dropping it cancels the request.
 #[derive(Debug)]
 pub struct Inquiry(JoinHandle<()>);
 
 impl Introspection {
-    pub fn new(tokens: Endpoint, options: Options<'_>, rules: Arc<Rules>) -> Result<Introspection> {
+    pub(crate) fn new(tokens: Endpoint, options: Options<'_>, rules: Arc<Rules>) -> Result<Introspection> {
         let field = options.get("introspection.token.param.name").map(str::trim).filter(|name| !name.is_empty());
         let pause_ms = options.number("http.retry.pause.millis")?.and_then(|ms| u64::try_from(ms).ok());
         let provider = Provider {
@@ -82,7 +82,7 @@ impl Introspection {
         Ok(Introspection { provider: Arc::new(provider), handle: runtime.handle().clone(), runtime: Some(runtime) })
     }
 
-    pub fn ask(&self, token: &str) -> (Inquiry, Reply) {
+    pub(crate) fn ask(&self, token: &str) -> (Inquiry, Reply) {
         let (provider, token, reply) = (Arc::clone(&self.provider), token.to_owned(), Reply::default());
         let shared = Arc::clone(&reply);
         let asking = async move {
@@ -102,7 +102,7 @@ impl Introspection {
     }
 
     /// Introspects a token, and blocks until that has finished. Do not call this from an async task.
-    pub fn ask_blocking(&self, token: &str) -> Reply {
+    pub(crate) fn ask_blocking(&self, token: &str) -> Reply {
         let (inquiry, reply) = self.ask(token);
         self.handle.block_on(inquiry);
         reply

@@ -12,7 +12,7 @@ use crate::sasl::tokens::{Fetched, Tokens};
 use crate::{Keys, Result};
 use serde_json::Value;
 
-pub const CLASS: &str = "io.strimzi.kafka.oauth.client.JaasClientOauthLoginCallbackHandler";
+pub(crate) const CLASS: &str = "io.strimzi.kafka.oauth.client.JaasClientOauthLoginCallbackHandler";
 
 /// A request to the token endpoint (RFC 6749, 4.3, 4.4 and 6; RFC 7523, 2.2).
 struct Grant {
@@ -22,7 +22,7 @@ struct Grant {
 }
 
 /// The client's tokens, and its SASL extensions.
-pub fn source(keys: &Keys, module: &Module) -> Result<(Tokens, Vec<(String, String)>)> {
+pub(crate) fn source(keys: &Keys, module: &Module) -> Result<(Tokens, Vec<(String, String)>)> {
     const LIFE: &str = "max.token.expiry.seconds";
     let options = Options::new(keys, module)?;
     let life_s_max = match options.number(LIFE)? {

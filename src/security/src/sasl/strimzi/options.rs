@@ -11,11 +11,11 @@ use std::fmt::Display;
 
 const PREFIX: &str = "oauth.";
 /// Options with this prefix are a client's SASL extensions.
-pub const EXTENSION: &str = "sasl.extension.";
+pub(crate) const EXTENSION: &str = "sasl.extension.";
 
 /// What Ottla does about an option.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Effect {
+pub(super) enum Effect {
     Honoured,
     /// The option is ignored, because it affects neither authentication nor the user name.
     Harmless,
@@ -24,7 +24,7 @@ pub enum Effect {
 }
 
 /// All options, without the prefix `oauth.`. A test compares this with the table in docs/reference/strimzi-oauth.md.
-pub const OPTIONS: [(&str, Effect); 58] = {
+pub(super) const OPTIONS: [(&str, Effect); 58] = {
     use Effect::*;
     [
         ("access.token", Honoured),
@@ -89,7 +89,7 @@ pub const OPTIONS: [(&str, Effect); 58] = {
 };
 
 /// The options that the environment sets, by their names without `oauth.`.
-pub fn variables(variable: impl Fn(&str) -> Option<String>) -> impl Iterator<Item = (&'static str, String)> {
+pub(crate) fn variables(variable: impl Fn(&str) -> Option<String>) -> impl Iterator<Item = (&'static str, String)> {
     OPTIONS.into_iter().filter_map(move |(name, _)| {
         let whole = format!("{PREFIX}{name}");
         Some((name, variable(&whole.to_uppercase().replace('.', "_")).or_else(|| variable(&whole))?))
@@ -98,14 +98,14 @@ pub fn variables(variable: impl Fn(&str) -> Option<String>) -> impl Iterator<Ite
 
 /// The options of one login module. Their names leave out `oauth.`.
 #[derive(Clone, Copy)]
-pub struct Options<'a> {
+pub(super) struct Options<'a> {
     pub keys: &'a Keys,
     module: &'a Module,
 }
 
 impl<'a> Options<'a> {
     /// Rejects unknown options, which may be misspelled, or may be security checks of a later Strimzi release.
-    pub fn new(keys: &'a Keys, module: &'a Module) -> Result<Options<'a>> {
+    pub(super) fn new(keys: &'a Keys, module: &'a Module) -> Result<Options<'a>> {
         let options = Options { keys, module };
         let set = module.options.keys().map(String::as_str).chain(keys.java.names());
         let is_known = |name: &str| name.starts_with(EXTENSION) || OPTIONS.iter().any(|(known, _)| *known == name);
@@ -115,7 +115,7 @@ impl<'a> Options<'a> {
         }
     }
 
-    pub fn get(self, name: &str) -> Option<&'a str> {
+    pub(super) fn get(self, name: &str) -> Option<&'a str> {
         debug_assert!(name.starts_with(EXTENSION) || OPTIONS.iter().any(|(known, _)| *known == name), "{name}");
         self.outside_jaas(name).or_else(|| self.module.get(&format!("{PREFIX}{name}")))
     }
@@ -124,16 +124,16 @@ impl<'a> Options<'a> {
         self.keys.java.get(&format!("{PREFIX}{name}")).or_else(|| self.keys.java.oauth_variable(name))
     }
 
-    pub fn owned(self, name: &str) -> Option<String> {
+    pub(super) fn owned(self, name: &str) -> Option<String> {
         self.get(name).map(str::to_owned)
     }
 
     /// The names of the JAAS options.
-    pub fn of_jaas(self) -> impl Iterator<Item = &'a str> {
+    pub(crate) fn of_jaas(self) -> impl Iterator<Item = &'a str> {
         self.module.options.keys().filter_map(|name| name.strip_prefix(PREFIX))
     }
 
-    pub fn flag(self, name: &str, default: bool) -> Result<bool> {
+    pub(super) fn flag(self, name: &str, default: bool) -> Result<bool> {
         match self.get(name).map(str::to_lowercase).as_deref() {
             None => Ok(default),
             Some("true" | "yes" | "y" | "1") => Ok(true),
@@ -147,7 +147,7 @@ impl<'a> Options<'a> {
     }
 
     /// A flag that is true by default, and has an older name with the opposite meaning.
-    pub fn flag_or_opposite(self, name: &str, opposite: &str) -> Result<bool> {
+    pub(crate) fn flag_or_opposite(self, name: &str, opposite: &str) -> Result<bool> {
         match (self.get(name), self.get(opposite)) {
             (Some(_), Some(_)) => {
                 Err(self.invalid(name, format!("is set together with {PREFIX}{opposite}: use one of them")))
@@ -157,14 +157,14 @@ impl<'a> Options<'a> {
         }
     }
 
-    pub fn number(self, name: &str) -> Result<Option<i32>> {
+    pub(super) fn number(self, name: &str) -> Result<Option<i32>> {
         let parsed =
             |text: &str| text.parse().map_err(|_| self.invalid(name, format!("is {text}, but must be a number")));
         self.get(name).map(parsed).transpose()
     }
 
     /// Parses a numeric option, which must be `least` or more.
-    pub fn count(self, name: &str, default: u64, least: u64) -> Result<u64> {
+    pub(super) fn count(self, name: &str, default: u64, least: u64) -> Result<u64> {
         let number = self.number(name)?.map_or(default as i64, i64::from);
         let too_small = || self.invalid(name, format!("is {number}, but must be at least {least}"));
         u64::try_from(number).ok().filter(|count| *count >= least).ok_or_else(too_small)
@@ -172,7 +172,7 @@ impl<'a> Options<'a> {
 
     /// Rejects a URL in dynamic configuration unless the node's allow list contains it. Strimzi has no such list.
     /// Without it, a user who may alter configurations could send any file to any server (CVE-2025-27817).
-    pub fn check_allowed(self, name: &str, url: &str) -> Result<()> {
+    pub(crate) fn check_allowed(self, name: &str, url: &str) -> Result<()> {
         let is_from_network = self.keys.is_dynamic("sasl.jaas.config") && self.outside_jaas(name).is_none();
         if !is_from_network || provider::is_allowed(self.keys, url) {
             return Ok(());
@@ -182,7 +182,7 @@ impl<'a> Options<'a> {
     }
 
     /// Builds the error for an option. `why` follows the option's name, and must not contain a secret.
-    pub fn invalid(self, name: &str, why: impl Display) -> ConfigError {
+    pub(super) fn invalid(self, name: &str, why: impl Display) -> ConfigError {
         let source = match (self.keys.java.get(&format!("{PREFIX}{name}")), self.keys.java.oauth_variable(name)) {
             (Some(_), _) => " (a Java option)",
             (None, Some(_)) => " (an environment variable)",

@@ -19,7 +19,7 @@ const CLASS: &str = "io.strimzi.kafka.oauth.server.JaasServerOauthValidatorCallb
 const JWKS: &str = "jwks.endpoint.uri";
 const INTROSPECTION: &str = "introspection.endpoint.uri";
 
-pub struct Validator {
+pub(crate) struct Validator {
     verification: Verification,
     kind: TokenType,
     rules: Arc<Rules>,
@@ -33,7 +33,7 @@ enum Verification {
 
 impl Validator {
     /// Builds the validator, or returns `None` if the listener does not use Strimzi's handler.
-    pub fn of(keys: &Keys, module: &Module) -> Result<Option<Validator>> {
+    pub(crate) fn of(keys: &Keys, module: &Module) -> Result<Option<Validator>> {
         if keys.get(HANDLER) == Some(CLASS) {
             return Validator::new(Options::new(keys, module)?).map(Some);
         }
@@ -79,17 +79,17 @@ impl Validator {
         Ok(Validator { verification, kind, rules })
     }
 
-    pub fn has_introspection(&self) -> bool {
+    pub(crate) fn has_introspection(&self) -> bool {
         matches!(self.verification, Verification::Provider(_))
     }
 
     /// Starts introspection, if `token` needs it.
-    pub fn ask(&self, token: &str) -> Option<(Inquiry, Reply)> {
+    pub(crate) fn ask(&self, token: &str) -> Option<(Inquiry, Reply)> {
         self.provider_for(token).map(|provider| provider.ask(token))
     }
 
     /// Like [`Validator::validate`], but runs any introspection itself and blocks on it.
-    pub fn validate_blocking(&self, token: &str, wall_ms: i64) -> Verdict {
+    pub(crate) fn validate_blocking(&self, token: &str, wall_ms: i64) -> Verdict {
         let reply = self.provider_for(token).map(|provider| provider.ask_blocking(token));
         self.validate(token, reply.as_ref(), wall_ms)
     }
@@ -102,7 +102,7 @@ impl Validator {
     }
 
     /// Validates a token. `reply` must come from [`Validator::ask`] for the same token.
-    pub fn validate(&self, token: &str, reply: Option<&Reply>, wall_ms: i64) -> Verdict {
+    pub(crate) fn validate(&self, token: &str, reply: Option<&Reply>, wall_ms: i64) -> Verdict {
         match &self.verification {
             Verification::Signature(keys) => {
                 let jwt = Jwt::parse(token).ok_or("Failed to parse JWT")?;

@@ -16,7 +16,7 @@ use smallvec::SmallVec;
 const ENTRY_BYTES: usize = 48;
 
 #[derive(Debug)]
-pub struct Partition {
+pub(super) struct Partition {
     pub index: i32,
     pub error: i16,
     /// The high watermark, or −1 on error.
@@ -47,7 +47,7 @@ pub struct Partition {
 
 impl Partition {
     /// Creates an entry that contains only an error code.
-    pub fn error(index: i32, error: i16) -> Partition {
+    pub(super) fn error(index: i32, error: i16) -> Partition {
         Partition {
             index,
             error,
@@ -68,18 +68,18 @@ impl Partition {
 
     /// Creates an entry for an error that was found before reading. As in Kafka, its list of aborted transactions is
     /// empty rather than null. Such an error does not end the fetch's wait.
-    pub fn unread(index: i32, error: i16) -> Partition {
+    pub(super) fn unread(index: i32, error: i16) -> Partition {
         Partition { aborted: Some(Vec::new()), ..Partition::error(index, error) }
     }
 
     /// Returns the size of the records in bytes.
-    pub fn size(&self) -> usize {
+    pub(super) fn size(&self) -> usize {
         self.records.iter().map(Part::len).sum()
     }
 }
 
 #[derive(Debug)]
-pub struct Topic<'a> {
+pub(super) struct Topic<'a> {
     /// Name, sent up to version 12.
     pub name: &'a str,
     /// Id, sent from version 13 on.
@@ -89,7 +89,7 @@ pub struct Topic<'a> {
 
 /// A response that borrows its names and partitions.
 #[derive(Debug, Default)]
-pub struct Response<'a> {
+pub(super) struct Response<'a> {
     /// How long the client should back off.
     pub throttle_ms: i32,
     /// Top-level error (sessions).
@@ -104,7 +104,7 @@ pub struct Response<'a> {
 
 impl Response<'_> {
     /// Appends the body of `version` to `frame`.
-    pub fn encode(&self, frame: &mut FrameBuilder, version: i16) -> Result<(), WireError> {
+    pub(super) fn encode(&self, frame: &mut FrameBuilder, version: i16) -> Result<(), WireError> {
         let flexible = version >= 12;
         let partitions = self.topics.iter().flat_map(|topic| &topic.partitions);
         let text_bytes = ENTRY_BYTES * (1 + self.topics.len() + partitions.clone().count());

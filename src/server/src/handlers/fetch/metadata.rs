@@ -28,7 +28,7 @@ use ottla_net::time;
 use smallvec::smallvec;
 use std::time::Duration;
 
-pub async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
+pub(super) async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
     let version = context.version();
     if let Err(error) = context.authorize(Operation::ClusterAction, Resource::Cluster) {
         return super::rejected(&context, &request, error);

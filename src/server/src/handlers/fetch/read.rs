@@ -110,13 +110,13 @@ impl From<KafkaError> for Failure {
 }
 
 impl Reads {
-    pub fn for_fetch(fetch: &FetchPartitions) -> Reads {
+    pub(crate) fn for_fetch(fetch: &FetchPartitions) -> Reads {
         Reads { all: Vec::with_capacity(fetch.partitions.len()), ..Reads::default() }
     }
 
     /// Makes one pass over the partitions (`ReplicaManager.readFromLog`), and skips those whose last read is still
     /// valid.
-    pub fn read_from_log(&mut self, context: &RequestContext, params: &Params, fetch: &mut FetchPartitions) {
+    pub(crate) fn read_from_log(&mut self, context: &RequestContext, params: &Params, fetch: &mut FetchPartitions) {
         self.all.resize_with(fetch.partitions.len(), || None);
         self.order = fetch.order();
         self.bytes = 0;
@@ -182,14 +182,14 @@ impl Reads {
     }
 
     /// Makes the next pass read the partition at this position.
-    pub fn forget(&mut self, at: usize) {
+    pub(super) fn forget(&mut self, at: usize) {
         if let Some(read) = self.all.get_mut(at) {
             *read = None;
         }
     }
 
     /// The reads in the order of the response, with their positions.
-    pub fn iter(&self) -> impl Iterator<Item = (usize, &Read)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (usize, &Read)> {
         self.order.iter().filter_map(|&at| Some((at, self.all[at].as_ref()?)))
     }
 }

@@ -37,7 +37,7 @@ pub(super) struct Target {
 }
 
 impl Target {
-    pub fn find(node: &Node, named: &TopicProduceData) -> Option<Target> {
+    pub(super) fn find(node: &Node, named: &TopicProduceData) -> Option<Target> {
         let topic = Arc::clone(find_topic(&node.metadata.image(), &named.name, named.topic_id)?);
         Some(Target { replicas: node.replicas.of_topic(topic.id), topic })
     }

@@ -7,7 +7,7 @@ use ottla_replication::partition::{AppendFailure, AppendResult};
 use ottla_storage::log::{AppendError, StorageError};
 
 /// Returns the cause of a failed append. `appended` is `None` if the replicas have not confirmed the batch in time.
-pub fn of_append(appended: Option<&AppendResult>, timeout_ms: i32) -> Option<Cause> {
+pub(crate) fn of_append(appended: Option<&AppendResult>, timeout_ms: i32) -> Option<Cause> {
     Some(match appended {
         Some(Ok(_) | Err(AppendFailure::NotLeader)) => return None,
         Some(Err(AppendFailure::Log(AppendError::Storage(StorageError::DiskFull { path })))) => {
@@ -20,7 +20,7 @@ pub fn of_append(appended: Option<&AppendResult>, timeout_ms: i32) -> Option<Cau
     })
 }
 
-pub fn of_invalid(replica: &Replica, error: &ProduceError, bytes: usize) -> Cause {
+pub(crate) fn of_invalid(replica: &Replica, error: &ProduceError, bytes: usize) -> Cause {
     let limit = usize::try_from(replica.settings().max_message_bytes).unwrap_or(0);
     let first = error.record_errors.first().map_or(&error.detail, |(_, text)| text);
     match error.code {

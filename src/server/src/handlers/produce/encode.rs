@@ -44,7 +44,7 @@ pub(super) struct PartitionResponse {
 
 impl Response {
     /// Appends the body to `out`, without the fields that `version` does not have.
-    pub fn encode(&self, out: &mut BytesMut, version: i16) -> Result<(), WireError> {
+    pub(super) fn encode(&self, out: &mut BytesMut, version: i16) -> Result<(), WireError> {
         let flexible = version >= 9;
         out.put_len(flexible, Some(self.topics.len()))?;
         for topic in &self.topics {
@@ -81,7 +81,7 @@ impl Response {
 
 impl PartitionResponse {
     /// Creates an entry that contains only an error code.
-    pub fn new(index: i32, error_code: i16) -> PartitionResponse {
+    pub(super) fn new(index: i32, error_code: i16) -> PartitionResponse {
         PartitionResponse {
             index,
             error_code,

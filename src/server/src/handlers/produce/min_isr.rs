@@ -10,7 +10,7 @@ use ottla_metadata::image::TopicImage;
 const FIRST_WITH_CAP: (u32, u32) = (3, 7);
 
 /// Returns why the emulated release rejects every write with acks=all to this partition, if it does.
-pub fn rejection(context: &RequestContext, topic: &TopicImage, index: i32, min_isr: i32) -> Option<String> {
+pub(super) fn rejection(context: &RequestContext, topic: &TopicImage, index: i32, min_isr: i32) -> Option<String> {
     let release = context.connection.as_version().filter(|_| !context.connection.is_own)?;
     let replicas = topic.partition(index).filter(|partition| partition.leader == context.node().id)?.replicas.len();
     let is_unreachable = usize::try_from(min_isr).is_ok_and(|min_isr| min_isr > replicas);

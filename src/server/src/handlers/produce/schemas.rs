@@ -29,7 +29,7 @@ const REJECTIONS_MAX: usize = 8;
 
 /// Why a batch is not appended.
 #[derive(Debug)]
-pub enum Failure {
+pub(super) enum Failure {
     Invalid(ProduceError),
     /// The producer is to send the batch again.
     Retriable(KafkaError, String),
@@ -42,7 +42,7 @@ type Uses = SmallVec<[Use; 4]>;
 
 /// Checks that the topic accepts every schema in the batch. `arrived` is an instant by which the request had arrived.
 /// The wait for the registry counts from it.
-pub async fn validate(
+pub(super) async fn validate(
     node: &Arc<Node>,
     replica: &Replica,
     validation: &Arc<SchemaValidation>,

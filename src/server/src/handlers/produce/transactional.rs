@@ -17,7 +17,7 @@ use std::time::Duration;
 const BUDGET_WAIT: Duration = Duration::from_secs(1);
 
 /// The check that a batch is appended with, or the error that rejects it.
-pub type Verdict = Result<TxnCheck, KafkaError>;
+pub(super) type Verdict = Result<TxnCheck, KafkaError>;
 
 fn protocol(context: &RequestContext) -> ClientProtocol {
     ClientProtocol::of(context.version(), 11)
@@ -25,7 +25,7 @@ fn protocol(context: &RequestContext) -> ClientProtocol {
 
 /// Returns a verdict for each partition, in the request's order. `None` if the partitions that exist have batches of
 /// several producers.
-pub async fn verify(context: &RequestContext, request: &ProduceRequest, id: &str) -> Option<Vec<Verdict>> {
+pub(super) async fn verify(context: &RequestContext, request: &ProduceRequest, id: &str) -> Option<Vec<Verdict>> {
     let node = context.node();
     let mut verdicts = Vec::new();
     let mut places = Vec::new();
@@ -96,7 +96,7 @@ async fn reserve(context: &RequestContext, share: &mut Reservation) -> bool {
 
 /// Maps a verification error to the producer's error. All producers retry NOT_ENOUGH_REPLICAS, without asking for
 /// metadata.
-pub fn client_error(context: &RequestContext, error: KafkaError) -> (KafkaError, Option<String>) {
+pub(crate) fn client_error(context: &RequestContext, error: KafkaError) -> (KafkaError, Option<String>) {
     use KafkaError::{
         ConcurrentTransactions, CoordinatorLoadInProgress, CoordinatorNotAvailable, NetworkException, NotCoordinator,
     };

@@ -43,13 +43,13 @@ impl Default for Response {
 }
 
 impl Partition {
-    pub fn error(error: KafkaError) -> Partition {
+    pub(super) fn error(error: KafkaError) -> Partition {
         let leader = LeaderIdAndEpoch::default();
         Partition { error, acknowledge_error: None, leader, records: Vec::new(), acquired: Vec::new() }
     }
 
     /// Returns the size of the records in bytes.
-    pub fn size(&self) -> usize {
+    pub(super) fn size(&self) -> usize {
         self.records.iter().map(Part::len).sum()
     }
 
@@ -81,11 +81,11 @@ impl Partition {
 
 impl Response {
     /// Returns the entry of a partition, which is added if it is missing.
-    pub fn partition(&mut self, (topic_id, index): PartitionId) -> &mut Partition {
+    pub(super) fn partition(&mut self, (topic_id, index): PartitionId) -> &mut Partition {
         self.topics.entry(topic_id).or_default().entry(index).or_default()
     }
 
-    pub fn encode(self, frame: &mut FrameBuilder) -> Result<(), WireError> {
+    pub(super) fn encode(self, frame: &mut FrameBuilder) -> Result<(), WireError> {
         let out = frame.buf();
         out.put_i32(self.throttle_ms);
         out.put_i16(self.error.code());

@@ -8,16 +8,16 @@ use ottla_metadata::ConfigResource;
 use ottla_metadata::acl::{Operation, Resource};
 
 /// The value of an "authorized operations" field that the request did not ask for.
-pub const OPERATIONS_NOT_ASKED: i32 = i32::MIN;
+pub(crate) const OPERATIONS_NOT_ASKED: i32 = i32::MIN;
 
 /// Returns the operations that the caller may do on the cluster; none if it lacks DESCRIBE there.
-pub fn cluster_operations(context: &RequestContext) -> i32 {
+pub(crate) fn cluster_operations(context: &RequestContext) -> i32 {
     let may_know = context.authorize(Operation::Describe, Resource::Cluster);
     may_know.map_or(0, |()| context.authorized_operations(Resource::Cluster))
 }
 
 /// Sends a member's request to the coordinator of its group. The member needs READ on the group.
-pub async fn as_member(
+pub(crate) async fn as_member(
     context: &RequestContext,
     group_id: &str,
     request: GroupRequest,
@@ -27,7 +27,7 @@ pub async fn as_member(
 }
 
 /// The resource on which permissions to a configuration are checked.
-pub fn owner_of_config(resource_type: i8, name: &str) -> Resource<'_> {
+pub(crate) fn owner_of_config(resource_type: i8, name: &str) -> Resource<'_> {
     match resource_type {
         ConfigResource::TOPIC => Resource::Topic(name),
         ConfigResource::GROUP => Resource::Group(name),
@@ -36,7 +36,7 @@ pub fn owner_of_config(resource_type: i8, name: &str) -> Resource<'_> {
 }
 
 /// Takes the elements that `authorize` denies out of a list, with their errors.
-pub fn take_denied<T>(all: &mut Vec<T>, authorize: impl Fn(&T) -> Result<(), KafkaError>) -> Vec<(T, KafkaError)> {
+pub(crate) fn take_denied<T>(all: &mut Vec<T>, authorize: impl Fn(&T) -> Result<(), KafkaError>) -> Vec<(T, KafkaError)> {
     let mut errors = Vec::new();
     let denied: Vec<T> =
         all.extract_if(.., |one| authorize(one).map_err(|error| errors.push(error)).is_err()).collect();

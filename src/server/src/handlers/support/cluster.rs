@@ -14,7 +14,7 @@ const RETRY_BACKOFF_MS: u64 = 100;
 /// Returns the broker that a response names as the controller, or -1 (`KRaftMetadataCache.getRandomAliveBrokerId`).
 /// Every broker forwards to the controller, so any live one on the client's listener will do. It is chosen at random,
 /// so that clients get past one that hangs.
-pub fn any_controller(context: &RequestContext, image: &MetadataImage) -> BrokerId {
+pub(crate) fn any_controller(context: &RequestContext, image: &MetadataImage) -> BrokerId {
     let reachable = || image.alive_brokers().filter(|b| b.listeners.contains_key(&*context.connection.listener));
     let chosen = context.node().rng.lock().below(reachable().count() as u64);
     BrokerId(reachable().nth(chosen as usize).map_or(-1, |broker| broker.id))
@@ -23,7 +23,7 @@ pub fn any_controller(context: &RequestContext, image: &MetadataImage) -> Broker
 /// Handles a controller request from a broker in another process. A Kafka broker's request is forwarded to the active
 /// controller. An Ottla broker finds that controller itself, so that no request arrives after the broker has abandoned
 /// it. It also gets the offset of the decision.
-pub async fn decide_for_broker(
+pub(crate) async fn decide_for_broker(
     context: &RequestContext,
     request: Request,
     timeout_ms: i32,
@@ -42,12 +42,12 @@ pub async fn decide_for_broker(
 }
 
 /// The error for a result of the controller that is not the expected response.
-pub fn failure_of(result: Result<Response, ApiError>) -> ApiError {
+pub(crate) fn failure_of(result: Result<Response, ApiError>) -> ApiError {
     result.err().unwrap_or(ApiError::bare(KafkaError::UnknownServerError))
 }
 
 /// Changes the voters. A broker asks the active controller; a controller answers by itself.
-pub async fn change_voters(context: &RequestContext, request: VoterRequest) -> ApiError {
+pub(crate) async fn change_voters(context: &RequestContext, request: VoterRequest) -> ApiError {
     let node = context.node();
     let result = match node.controller.own() {
         Some(own) if node.config.is_controller_listener(&context.connection.listener) => {
@@ -61,7 +61,7 @@ pub async fn change_voters(context: &RequestContext, request: VoterRequest) -> A
 
 /// Waits for metadata that this node is just applying. All such waits of a request together take no longer than a
 /// client would wait before it tries again (`retry.backoff.ms`).
-pub async fn wait_for_latest_metadata(context: &RequestContext) {
+pub(crate) async fn wait_for_latest_metadata(context: &RequestContext) {
     let until_ms = context.received.mono_ms.saturating_add(RETRY_BACKOFF_MS);
     let node = context.node();
     let wait = Duration::from_millis(until_ms.saturating_sub(node.clock.now().mono_ms));

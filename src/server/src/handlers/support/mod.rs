@@ -1,8 +1,8 @@
 //! Helpers that the handlers of several APIs share. Handlers import them through their parent module.
 
-pub mod authorization;
-pub mod cluster;
-pub mod fields;
-pub mod macros;
-pub mod repetitions;
-pub mod response_budget;
+pub(super) mod authorization;
+pub(super) mod cluster;
+pub(super) mod fields;
+pub(crate) mod macros;
+pub(crate) mod repetitions;
+pub(crate) mod response_budget;

@@ -5,7 +5,7 @@ use std::collections::hash_map::Entry;
 use std::hash::Hash;
 
 /// Moves the partitions of each later entry of a topic into its first entry. Entries without a `key` stay apart.
-pub fn merge_topics<T, K: Hash + Eq, P>(
+pub(crate) fn merge_topics<T, K: Hash + Eq, P>(
     topics: &mut Vec<T>,
     key: impl Fn(&T) -> Option<K>,
     partitions: impl Fn(&mut T) -> &mut Vec<P>,

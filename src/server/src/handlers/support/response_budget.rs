@@ -9,21 +9,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The text, with INVALID_REQUEST, for the parts of a response that exceed its [`ResponseBudget`].
-pub const RESPONSE_TOO_LARGE: &str =
+pub(crate) const RESPONSE_TOO_LARGE: &str =
     "The response would be larger than the memory that this node has for it; ask for less at a time.";
 
 /// The size that a response may always reach, regardless of the memory that other responses use.
-pub const RESPONSE_BYTES_MIN: usize = 1 << 20;
+pub(crate) const RESPONSE_BYTES_MIN: usize = 1 << 20;
 
 /// How long a response waits in all for other responses to be sent.
-pub const BUDGET_WAIT: Duration = Duration::from_secs(3);
+pub(crate) const BUDGET_WAIT: Duration = Duration::from_secs(3);
 
 /// The pause between two checks of what the other responses take.
-pub const BUDGET_CHECK_INTERVAL: Duration = Duration::from_millis(10);
+pub(crate) const BUDGET_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The memory that one response may take: half of what other responses leave of the node's budget, but at least
 /// [`RESPONSE_BYTES_MIN`].
-pub struct ResponseBudget {
+pub(crate) struct ResponseBudget {
     budget: Arc<Budget>,
     /// The bytes of the response so far. They count against the budget already.
     used: usize,
@@ -32,18 +32,18 @@ pub struct ResponseBudget {
 }
 
 impl ResponseBudget {
-    pub fn new(context: &RequestContext) -> ResponseBudget {
+    pub(crate) fn new(context: &RequestContext) -> ResponseBudget {
         ResponseBudget { budget: Arc::clone(&context.node().budget), used: 0, deadline: None }
     }
 
     /// Counts `bytes` that were added to the response.
-    pub fn use_up(&mut self, bytes: usize) {
+    pub(crate) fn use_up(&mut self, bytes: usize) {
         self.budget.add_outgoing(bytes);
         self.used += bytes;
     }
 
     /// Whether the response may grow, perhaps after a wait. If not, the rest of the request is to be rejected.
-    pub async fn is_left(&mut self) -> bool {
+    pub(crate) async fn is_left(&mut self) -> bool {
         let half_without = |others: usize| (self.budget.ceiling().saturating_sub(others) / 2).max(RESPONSE_BYTES_MIN);
         loop {
             let others = self.budget.outgoing().saturating_sub(self.used);

@@ -31,12 +31,12 @@ impl ReplicaManager {
     }
 
     /// Writes `recovery-point-offset-checkpoint` where it changed, after `log-start-offset-checkpoint`.
-    pub fn checkpoint_recovery_points(&self) {
+    pub(crate) fn checkpoint_recovery_points(&self) {
         self.checkpoint(&[Checkpoint::LogStart, Checkpoint::RecoveryPoint]);
     }
 
     /// Writes `log-start-offset-checkpoint` where it changed.
-    pub fn checkpoint_log_starts(&self) {
+    pub(crate) fn checkpoint_log_starts(&self) {
         self.checkpoint(&[Checkpoint::LogStart]);
     }
 

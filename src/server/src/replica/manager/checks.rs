@@ -45,7 +45,7 @@ impl ReplicaManager {
     }
 
     /// Hands what checks have found in the log of `replica` to its owner, who publishes the lost offsets. It may block.
-    pub fn note_findings(self: &Arc<Self>, replica: &Arc<Replica>) {
+    pub(crate) fn note_findings(self: &Arc<Self>, replica: &Arc<Replica>) {
         if replica.view().log.has_findings()
             && let Err(error) = replica.with_partition(|partition, _| partition.log_mut().note_findings())
         {

@@ -37,7 +37,7 @@ impl ReplicaManager {
     /// A read may fail only because retention or compaction has just removed its files. So it counts only if the disk
     /// itself has failed, or if a second read finds the corruption again. Then its offsets are lost, and the replica
     /// stays in service. A consumer gets a retriable error if another replica can serve them.
-    pub fn report_read(self: &Arc<Self>, replica: &Arc<Replica>, error: &ReadError) -> KafkaError {
+    pub(crate) fn report_read(self: &Arc<Self>, replica: &Arc<Replica>, error: &ReadError) -> KafkaError {
         match error {
             ReadError::Storage(error) if error.impact() == Impact::Directory => self.report(replica, error),
             ReadError::Storage(error) if error.impact() == Impact::Log => {
@@ -61,7 +61,7 @@ impl ReplicaManager {
     }
 
     /// Reports a failed read of a file in a log directory that its replica has moved out of.
-    pub fn report_read_elsewhere(self: &Arc<Self>, directory: Uuid, source: std::io::Error) {
+    pub(crate) fn report_read_elsewhere(self: &Arc<Self>, directory: Uuid, source: std::io::Error) {
         let directory = self.directories.index_of(directory);
         let error = StorageError::new(self.directories.path(directory).to_path_buf(), source);
         if error.impact() == Impact::Directory {

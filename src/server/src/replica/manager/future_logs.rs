@@ -23,7 +23,7 @@ impl ReplicaManager {
     }
 
     /// AlterReplicaLogDirs: moves a replica to the log directory at `path`, or records where to create it.
-    pub fn alter_log_dir(
+    pub(crate) fn alter_log_dir(
         self: &Arc<Self>,
         topic: &str,
         index: i32,
@@ -237,7 +237,7 @@ impl ReplicaManager {
     }
 
     /// Lists the future logs for DescribeLogDirs.
-    pub fn future_replicas(&self) -> Vec<FutureReplica> {
+    pub(crate) fn future_replicas(&self) -> Vec<FutureReplica> {
         let moves: Vec<Arc<Move>> = self.moves.moves.lock().values().cloned().collect();
         let of = |this: &Arc<Move>| FutureReplica {
             topic: Arc::clone(&this.replica.topic),

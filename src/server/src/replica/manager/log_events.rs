@@ -113,7 +113,7 @@ impl EffectRunner {
 
 impl Replica {
     /// Reports that a coordinator could not read its log.
-    pub fn report_read(self: &Arc<Self>, error: ReadError) {
+    pub(crate) fn report_read(self: &Arc<Self>, error: ReadError) {
         let replica = Arc::clone(self);
         self.effects().later(move |manager| _ = manager.report_read(&replica, &error));
     }

@@ -65,7 +65,7 @@ impl ReplicaManager {
     }
 
     /// Deletes the corrupt local segments that are in remote storage, without waiting for the next retention check.
-    pub fn drop_lost_tiered_segments(self: &Arc<Self>, replica: &Arc<Replica>) {
+    pub(crate) fn drop_lost_tiered_segments(self: &Arc<Self>, replica: &Arc<Replica>) {
         if replica.settings().tiering.is_some() && !replica.view().log.lost.is_empty() {
             self.enforce_retention_of(replica);
         }

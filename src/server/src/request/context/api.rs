@@ -11,17 +11,17 @@ use ottla_metadata::acl::{Operation, ResourceType};
 use ottla_protocol::api::Listener;
 use ottla_protocol::messages::ApiKey;
 
-pub const PRODUCE_KEY: i16 = ApiKey::Produce as i16;
-pub const FETCH_KEY: i16 = ApiKey::Fetch as i16;
-pub const API_VERSIONS_KEY: i16 = ApiKey::ApiVersions as i16;
-pub const ENVELOPE_KEY: i16 = ApiKey::Envelope as i16;
+pub(crate) const PRODUCE_KEY: i16 = ApiKey::Produce as i16;
+pub(crate) const FETCH_KEY: i16 = ApiKey::Fetch as i16;
+pub(crate) const API_VERSIONS_KEY: i16 = ApiKey::ApiVersions as i16;
+pub(crate) const ENVELOPE_KEY: i16 = ApiKey::Envelope as i16;
 
 /// APIs that may wait for minutes for other clients. Their handlers hold no slice of the request's frame meanwhile.
-pub const WAITING_KEYS: [i16; 4] =
+pub(crate) const WAITING_KEYS: [i16; 4] =
     [FETCH_KEY, ApiKey::JoinGroup as i16, ApiKey::SyncGroup as i16, ApiKey::ShareFetch as i16];
 
 /// APIs that a Produce may wait for.
-pub const AWAITED_KEYS: [i16; 3] = [FETCH_KEY, ApiKey::AddPartitionsToTxn as i16, ApiKey::WriteTxnMarkers as i16];
+pub(crate) const AWAITED_KEYS: [i16; 3] = [FETCH_KEY, ApiKey::AddPartitionsToTxn as i16, ApiKey::WriteTxnMarkers as i16];
 
 /// One API: its versions, the permissions that it needs, and where it is handled.
 #[derive(Clone, Copy)]

@@ -37,7 +37,7 @@ pub(crate) struct Racing<'a> {
 impl<'a> Racing<'a> {
     /// Returns `None` without races, for the cluster's own requests, and if a fault that the test has set may apply.
     #[inline]
-    pub fn of(context: &'a RequestContext) -> Option<Racing<'a>> {
+    pub(crate) fn of(context: &'a RequestContext) -> Option<Racing<'a>> {
         let (tap, controls) = (context.tap.as_deref()?, context.node().testing.controls.as_ref()?);
         let races = controls.races.get()?;
         let is_spared = context.connection.is_own || context.connection.is_of_node() || context.may_be_hit();
@@ -45,7 +45,7 @@ impl<'a> Racing<'a> {
     }
 
     /// Returns the metadata that the request describes.
-    pub fn image<'n>(self, accesses: impl IntoIterator<Item = Access<'n>>) -> Arc<MetadataImage> {
+    pub(crate) fn image<'n>(self, accesses: impl IntoIterator<Item = Access<'n>>) -> Arc<MetadataImage> {
         // A race begins before its change is published. Reading in this order never shows a change that is then hidden.
         let current = self.context.node().metadata.image_full();
         let older = accesses.into_iter().find_map(|access| {
@@ -61,7 +61,7 @@ impl<'a> Racing<'a> {
     }
 
     /// Ends the races that a write must not lose: a late deletion of its topics, and with `acks=0` a late permission.
-    pub fn before_produce<'n>(self, acks: i16, topics: impl Iterator<Item = (&'n str, Uuid)>) {
+    pub(crate) fn before_produce<'n>(self, acks: i16, topics: impl Iterator<Item = (&'n str, Uuid)>) {
         let current = self.context.node().metadata.image_full();
         let mut races = self.races.lock();
         if acks == 0 {
@@ -75,7 +75,7 @@ impl<'a> Racing<'a> {
     }
 
     /// Rejects a batch for a partition or a size limit that is late.
-    pub fn before_append(self, topic: &str, partition: i32, records: &[u8], acks: i16) -> Result<(), KafkaError> {
+    pub(crate) fn before_append(self, topic: &str, partition: i32, records: &[u8], acks: i16) -> Result<(), KafkaError> {
         let Ok(batch) = BatchHeader::parse(records) else { return Ok(()) };
         let trigger = if batch.is_transactional() { Trigger::TransactionalProduce } else { Trigger::IdempotentProduce };
         // With `acks=0`, the records would be lost.
@@ -98,7 +98,7 @@ impl<'a> Racing<'a> {
         })
     }
 
-    pub fn on_transaction_ended(self, transactional_id: &str) {
+    pub(crate) fn on_transaction_ended(self, transactional_id: &str) {
         self.races.lock().on_transaction_ended(transactional_id, self.context.node().clock.now().mono_ms);
     }
 

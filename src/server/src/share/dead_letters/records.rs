@@ -20,7 +20,7 @@ const FRAMING_BYTES: usize = 40;
 
 /// The dead-letter records for some ranges of a source partition, one for each offset.
 #[derive(Clone, Debug)]
-pub struct DlqRecords {
+pub(crate) struct DlqRecords {
     pub key: SharePartitionKey,
     /// The name of the source topic.
     pub topic: Arc<str>,
@@ -33,7 +33,7 @@ impl DlqRecords {
     /// in it. Keys and values are copied from `source`, which may block, and from its `remote` part. They are left out
     /// where the source record is gone, unreadable, or too large for the topic. Returns `None` if `source` is too
     /// outdated to read the first record.
-    pub fn batch(
+    pub(crate) fn batch(
         &self,
         source: Option<&LogSnapshot>,
         remote: Option<&Arc<Window>>,

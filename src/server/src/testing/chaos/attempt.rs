@@ -15,7 +15,7 @@ const MOVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A client's request on a node with `--chaos`.
 #[derive(Clone, Copy)]
-pub struct UnderChaos<'a> {
+pub(crate) struct UnderChaos<'a> {
     pub(super) context: &'a RequestContext,
     pub(super) chaos: &'a Chaos,
     tap: &'a Tap,
@@ -24,7 +24,7 @@ pub struct UnderChaos<'a> {
 impl<'a> UnderChaos<'a> {
     /// Returns `None` without chaos, and for the requests of nodes.
     #[inline]
-    pub fn of(context: &'a RequestContext) -> Option<UnderChaos<'a>> {
+    pub(crate) fn of(context: &'a RequestContext) -> Option<UnderChaos<'a>> {
         let tap = context.tap.as_deref()?;
         let chaos = context.node().testing.controls.as_ref()?.chaos.as_ref()?;
         (!context.connection.is_own && !context.connection.is_of_node()).then_some(UnderChaos { context, chaos, tap })
@@ -62,7 +62,7 @@ impl<'a> UnderChaos<'a> {
 }
 
 /// The methods that carry out an action return its outcome for the report, or `None` if the action is not possible.
-pub struct Attempt<'a> {
+pub(super) struct Attempt<'a> {
     request: UnderChaos<'a>,
     trigger: Trigger,
     resource: String,

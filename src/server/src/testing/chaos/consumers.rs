@@ -20,13 +20,13 @@ const IDLE_FETCH_WAIT_MS_MAX: i32 = 50;
 
 /// Shortens the heartbeat interval that the broker gives a member. A member rejoins only when a heartbeat fails, so with
 /// the default interval each eviction would stall a test for five seconds.
-pub fn heartbeat_interval_ms(context: &RequestContext, configured_ms: i32) -> i32 {
+pub(crate) fn heartbeat_interval_ms(context: &RequestContext, configured_ms: i32) -> i32 {
     UnderChaos::of(context).map_or(configured_ms, |_| configured_ms.min(HEARTBEAT_INTERVAL_MS_MAX))
 }
 
 /// Shortens the wait of a fetch that any record would end. After a fault, librdkafka sends several requests to find its
 /// coordinator, and each one queues behind a waiting fetch.
-pub fn fetch_wait_ms(context: &RequestContext, max_wait_ms: i32, min_bytes: i32) -> i32 {
+pub(crate) fn fetch_wait_ms(context: &RequestContext, max_wait_ms: i32, min_bytes: i32) -> i32 {
     UnderChaos::of(context).filter(|_| min_bytes <= 1).map_or(max_wait_ms, |_| max_wait_ms.min(IDLE_FETCH_WAIT_MS_MAX))
 }
 
@@ -46,7 +46,7 @@ impl<'a> UnderChaos<'a> {
 
     /// Runs when a fetch has found records in this partition, and returns the action that was taken. `shrink` cuts the
     /// response down to one batch, and returns whether it had more.
-    pub async fn before_fetch_response(
+    pub(crate) async fn before_fetch_response(
         self,
         topic: &str,
         index: i32,
@@ -69,13 +69,13 @@ impl<'a> UnderChaos<'a> {
         }
     }
 
-    pub fn on_fetched(self, topic: &str, index: i32, offset: i64, has_records: bool) {
+    pub(crate) fn on_fetched(self, topic: &str, index: i32, offset: i64, has_records: bool) {
         let (client_id, partition) = (self.client_id(), TopicPartition::new(topic, index));
         let reader = (self.context.connection.number, &*client_id);
         self.chaos.recorder.lock().on_fetched(reader, partition, offset, has_records, self.now_ms());
     }
 
-    pub fn on_offsets_fetched(self, fetched: &OffsetFetchResponse) {
+    pub(crate) fn on_offsets_fetched(self, fetched: &OffsetFetchResponse) {
         let (group, client_id, now_ms) = (&fetched.group_id, self.client_id(), self.now_ms());
         for topic in fetched.topics.iter().filter(|topic| topic.name.len().max(group.len()) <= RESOURCE_BYTES_MAX) {
             for it in topic.partitions.iter().filter(|it| it.error.is_none()) {
@@ -93,7 +93,7 @@ impl<'a> UnderChaos<'a> {
     }
 
     /// Runs an OffsetCommit or TxnOffsetCommit. `store` sends it to the coordinator.
-    pub async fn commit<F: Future<Output = Result<GroupResponse, KafkaError>>>(
+    pub(crate) async fn commit<F: Future<Output = Result<GroupResponse, KafkaError>>>(
         self,
         request: OffsetCommitRequest,
         store: impl FnOnce(OffsetCommitRequest) -> F,
@@ -173,7 +173,7 @@ impl<'a> UnderChaos<'a> {
     /// Runs before a member's request reaches its coordinator. A consumer with automatic commits may not commit before
     /// the test ends, so it is evicted at a heartbeat. A member of a streams group is not, because its thread would die
     /// if it read the offsets of a restored task just then.
-    pub async fn before_member_request(self, group: &str, request: &GroupRequest) {
+    pub(crate) async fn before_member_request(self, group: &str, request: &GroupRequest) {
         let (id, generation) = match request {
             _ if group.len() > RESOURCE_BYTES_MAX => return,
             GroupRequest::JoinGroup(_, it) if it.protocol_type == "consumer" => return self.before_join(group).await,
@@ -186,7 +186,7 @@ impl<'a> UnderChaos<'a> {
         self.ensure_redelivery(Trigger::Heartbeat, Member { group, id, generation, offsets: &[] }).await;
     }
 
-    pub fn before_acknowledge(self, member: &MemberKey, id: PartitionId, batches: &[Acknowledgement]) {
+    pub(crate) fn before_acknowledge(self, member: &MemberKey, id: PartitionId, batches: &[Acknowledgement]) {
         let Some((first, last)) = batches.first().zip(batches.last()) else { return };
         let group = &*member.group_id;
         if group.len() > RESOURCE_BYTES_MAX {

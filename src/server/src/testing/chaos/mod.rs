@@ -15,5 +15,6 @@ pub(crate) mod histories;
 mod members;
 mod producers;
 
-pub use attempt::UnderChaos;
-pub use consumers::{fetch_wait_ms, heartbeat_interval_ms};
+pub(crate) use attempt::UnderChaos;
+pub(crate) use consumers::heartbeat_interval_ms;
+pub(crate) use consumers::fetch_wait_ms;

@@ -20,7 +20,7 @@ const FENCE_BACKOFF: Duration = Duration::from_millis(10);
 
 impl UnderChaos<'_> {
     /// Runs before a batch is validated. With `acks=0` a producer could not retry, so it gets no fault.
-    pub async fn before_append(self, topic: &str, index: i32, records: &[u8], acks: i16) {
+    pub(crate) async fn before_append(self, topic: &str, index: i32, records: &[u8], acks: i16) {
         let Ok(batch) = BatchHeader::parse(records) else { return };
         if !batch.has_producer_id() {
             self.chaos.planner.lock().on_plain_batch(topic);
@@ -51,7 +51,7 @@ impl UnderChaos<'_> {
     }
 
     /// Looks for records that a producer without idempotence sends again. A retry may put them into other batches.
-    pub fn on_appending(self, topic: &str, batch: &ValidatedBatch) {
+    pub(crate) fn on_appending(self, topic: &str, batch: &ValidatedBatch) {
         let connection = self.context.connection.number;
         if batch.header.has_producer_id() || !self.chaos.recorder.lock().compares_records(connection, self.now_ms()) {
             return;
@@ -72,7 +72,7 @@ impl UnderChaos<'_> {
         self.chaos.recorder.lock().on_produced((connection, &client_id), topic, &fingerprints);
     }
 
-    pub async fn before_end_txn(self, transactional_id: &str) {
+    pub(crate) async fn before_end_txn(self, transactional_id: &str) {
         let transactions = &self.context.node().transactions;
         let Ok(transaction) = transactions.describe(transactional_id).await else { return };
         let Some(mut attempt) = self.attempt(Trigger::EndTransaction, transactional_id) else { return };

@@ -23,14 +23,14 @@ pub(super) struct StrictFirstUse<'a> {
 
 impl<'a> StrictFirstUse<'a> {
     /// Returns `None` without `--strict`, and for the cluster's own requests.
-    pub fn of(context: &'a RequestContext, leniency: Leniency) -> Option<StrictFirstUse<'a>> {
+    pub(super) fn of(context: &'a RequestContext, leniency: Leniency) -> Option<StrictFirstUse<'a>> {
         let (node, connection) = (&**context.node(), &context.connection);
         let is_lenient = node.config.strictness().allows(leniency) || connection.is_own || connection.is_of_node();
         (!is_lenient).then(|| StrictFirstUse { node, began: Instant::now() })
     }
 
     /// Removes the topics that only this node's lag makes look missing. Their error would make a test flaky.
-    pub async fn retain_missing(self, names: &mut Vec<String>) {
+    pub(crate) async fn retain_missing(self, names: &mut Vec<String>) {
         if names.iter().any(|name| validate_topic_name(name).is_ok()) {
             self.node.wait_for_existing_topics().await;
             names.retain(|name| self.node.metadata.image().topic(name).is_none());
@@ -38,7 +38,7 @@ impl<'a> StrictFirstUse<'a> {
     }
 
     /// Runs the `creation` of topics, and hides them from immediate retries.
-    pub async fn create<T>(self, names: &[String], creation: impl Future<Output = T>) -> T {
+    pub(super) async fn create<T>(self, names: &[String], creation: impl Future<Output = T>) -> T {
         let first_use = &self.node.creating.first_use;
         let valid = Vec::from_iter(names.iter().map(String::as_str).filter(|name| validate_topic_name(name).is_ok()));
         first_use.on_creating(valid.iter().copied(), Instant::now());
@@ -46,12 +46,12 @@ impl<'a> StrictFirstUse<'a> {
         creation.await
     }
 
-    pub fn hides(self, topic: &TopicImage) -> bool {
+    pub(crate) fn hides(self, topic: &TopicImage) -> bool {
         self.node.creating.first_use.hides_topic(&topic.name, topic.id, self.began)
     }
 
     /// Returns Metadata's error for a topic that is being created.
-    pub fn creation_error(self) -> KafkaError {
+    pub(crate) fn creation_error(self) -> KafkaError {
         match is_before(self.node.testing.as_version, FIRST_WITH_KRAFT) {
             true => KafkaError::LeaderNotAvailable,
             false => KafkaError::UnknownTopicOrPartition,

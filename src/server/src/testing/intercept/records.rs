@@ -47,7 +47,7 @@ pub(crate) struct FetchRules {
 
 impl FetchRules {
     #[inline]
-    pub fn of(context: &RequestContext, is_consumer: bool, max_wait_ms: i32, min_bytes: i32) -> FetchRules {
+    pub(crate) fn of(context: &RequestContext, is_consumer: bool, max_wait_ms: i32, min_bytes: i32) -> FetchRules {
         let pause = context.fetch_pause().filter(|_| is_consumer);
         let max_wait_ms = fetch_wait_ms(context, max_wait_ms, min_bytes);
         FetchRules {
@@ -60,7 +60,7 @@ impl FetchRules {
     }
 
     /// Returns the longest time for which the session may skip an unchanged partition.
-    pub fn skip_ms_max(&self, is_read_committed: bool) -> u64 {
+    pub(crate) fn skip_ms_max(&self, is_read_committed: bool) -> u64 {
         match self {
             // Faults and pauses apply only to partitions that are read.
             FetchRules { expects_faults: true, .. } | FetchRules { pause: Some(_), .. } => 0,
@@ -70,7 +70,7 @@ impl FetchRules {
     }
 
     /// Tells a reset in which partitions the consumer has a position, and knows the leader.
-    pub fn report_positions<'a>(&self, context: &RequestContext, partitions: impl Iterator<Item = &'a FetchPartition>) {
+    pub(crate) fn report_positions<'a>(&self, context: &RequestContext, partitions: impl Iterator<Item = &'a FetchPartition>) {
         let (Some(Pause::ShowingErrors), Some(controls)) = (self.pause, &context.node().testing.controls) else {
             return;
         };

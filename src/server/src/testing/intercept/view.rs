@@ -24,7 +24,7 @@ pub(crate) struct View<'a> {
 
 impl<'a> View<'a> {
     /// Returns the current metadata. A topic that is hidden now stays hidden from this view.
-    pub fn of(context: &'a RequestContext) -> View<'a> {
+    pub(crate) fn of(context: &'a RequestContext) -> View<'a> {
         let strict = match ApiKey::try_from(context.header.api_key) {
             Ok(ApiKey::Metadata) => StrictFirstUse::of(context, Leniency::AutoCreation),
             Ok(ApiKey::FindCoordinator) => StrictFirstUse::of(context, Leniency::FirstCoordinator),
@@ -34,7 +34,7 @@ impl<'a> View<'a> {
     }
 
     /// Reads the metadata for what the request describes. The caller must be allowed to describe it.
-    pub fn describing<'n>(mut self, accesses: impl IntoIterator<Item = Access<'n>>) -> View<'a> {
+    pub(crate) fn describing<'n>(mut self, accesses: impl IntoIterator<Item = Access<'n>>) -> View<'a> {
         match Racing::of(self.context) {
             Some(racing) => (self.image, self.is_raced) = (racing.image(accesses), true),
             None => self.refresh(),
@@ -43,27 +43,27 @@ impl<'a> View<'a> {
     }
 
     /// Returns the image, which also has the hidden topics.
-    pub fn image(&self) -> &Arc<MetadataImage> {
+    pub(crate) fn image(&self) -> &Arc<MetadataImage> {
         &self.image
     }
 
-    pub fn topic(&self, name: &str) -> Option<&Arc<TopicImage>> {
+    pub(crate) fn topic(&self, name: &str) -> Option<&Arc<TopicImage>> {
         self.image.topic(name).filter(|topic| !self.hides(topic))
     }
 
-    pub fn topics(&self) -> impl Iterator<Item = &Arc<TopicImage>> {
+    pub(crate) fn topics(&self) -> impl Iterator<Item = &Arc<TopicImage>> {
         self.image.topics().filter(|topic| !self.hides(topic))
     }
 
     /// Returns the error for a valid name that the view does not have, to a client that allows its creation.
-    pub fn creation_error(&self, name: &str) -> KafkaError {
+    pub(crate) fn creation_error(&self, name: &str) -> KafkaError {
         let hiding = self.strict.filter(|_| self.image.topic(name).is_some());
         hiding.map_or(KafkaError::UnknownTopicOrPartition, StrictFirstUse::creation_error)
     }
 
     /// Creates topics by calling `create`, and returns their errors. With NONE, the view has the topic now. `defer`
     /// removes the names that Ottla creates later, which Kafka does not.
-    pub async fn create_topics<F: Future<Output = Vec<(String, KafkaError)>>>(
+    pub(crate) async fn create_topics<F: Future<Output = Vec<(String, KafkaError)>>>(
         &mut self,
         mut names: Vec<String>,
         defer: impl FnOnce(Vec<String>) -> Vec<String>,
@@ -88,7 +88,7 @@ impl<'a> View<'a> {
     }
 
     /// Creates an internal topic if it is missing, and returns whether the view has it now.
-    pub async fn ensure_internal_topic(&mut self, name: &str) -> bool {
+    pub(crate) async fn ensure_internal_topic(&mut self, name: &str) -> bool {
         let node = self.context.node();
         let is_missing = || node.metadata.image().topic(name).is_none();
         // Another node may have had the first use already. Check once for all keys, because the controller may be down.
@@ -106,7 +106,7 @@ impl<'a> View<'a> {
     }
 
     /// Moves on to the current image, unless a race may have made this one older.
-    pub fn refresh(&mut self) {
+    pub(crate) fn refresh(&mut self) {
         if !self.is_raced {
             self.image = self.context.node().metadata.image_full();
         }

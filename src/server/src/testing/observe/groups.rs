@@ -19,7 +19,7 @@ const LEAVING_MAX: usize = 10;
 
 /// What is kept of a member's request until its response.
 #[derive(Debug)]
-pub struct Pending {
+pub(crate) struct Pending {
     member_id: String,
     epoch: i32,
     /// The instance id and the rebalance timeout, if it is a heartbeat that joins a consumer group.
@@ -30,7 +30,7 @@ pub struct Pending {
 
 impl Observing<'_> {
     /// Observes an authorized request on its way to the coordinator.
-    pub fn member_request(&self, group: &str, request: &GroupRequest) -> Option<Pending> {
+    pub(crate) fn member_request(&self, group: &str, request: &GroupRequest) -> Option<Pending> {
         let (member_id, epoch, joins) = match request {
             GroupRequest::JoinGroup(requester, join) => {
                 if join.member_id.is_empty() {
@@ -77,7 +77,7 @@ impl Observing<'_> {
         Some(Pending { member_id: member_id.clone(), epoch, joins, is_for_id: false })
     }
 
-    pub fn member_response(&self, group: &str, pending: Pending, response: &Result<GroupResponse, KafkaError>) {
+    pub(crate) fn member_response(&self, group: &str, pending: Pending, response: &Result<GroupResponse, KafkaError>) {
         let Pending { member_id, epoch, joins, is_for_id } = pending;
         if let Some(step) = response.as_ref().ok().and_then(|response| join_step_of(response, epoch)) {
             self.join_step(group, step);
@@ -133,7 +133,7 @@ impl Observing<'_> {
     }
 
     /// Records the committed offsets that the client has fetched.
-    pub fn got_committed_offsets(&self, fetched: &OffsetFetchResponse) {
+    pub(crate) fn got_committed_offsets(&self, fetched: &OffsetFetchResponse) {
         let Some(group) = bounded(Some(&fetched.group_id)) else { return };
         self.looked_up(group, fetched);
         let image = self.connection.node.metadata.image();
@@ -147,7 +147,7 @@ impl Observing<'_> {
     }
 
     /// Observes a commit on its way to the coordinator. If it fails there, a stuck consumer goes unreported.
-    pub fn committing(&self, commit: &OffsetCommitRequest) {
+    pub(crate) fn committing(&self, commit: &OffsetCommitRequest) {
         let Some(group) = bounded(Some(&commit.group_id)) else { return };
         let offsets = commit.topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|it| (TopicPartition::new(&topic.name, it.partition), it.offset))

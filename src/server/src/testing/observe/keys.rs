@@ -10,7 +10,7 @@ const RECORDS_MAX: usize = 16;
 const DECOMPRESSED_BYTES_MAX: usize = 1 << 20;
 
 /// Samples the first keys of a batch. Returns `None` if it has no keys, or if the topic has only one partition.
-pub fn sample(topic: &TopicImage, index: i32, batch: &ValidatedBatch) -> Option<Placement> {
+pub(super) fn sample(topic: &TopicImage, index: i32, batch: &ValidatedBatch) -> Option<Placement> {
     work_memory::inline(|| placement(topic, index, batch))?
 }
 

@@ -29,7 +29,7 @@ use std::sync::Arc;
 const MISSING_TOPICS_MAX: usize = 100;
 
 #[derive(Clone, Copy, Debug)]
-pub struct Observing<'a> {
+pub(crate) struct Observing<'a> {
     observer: &'a Arc<Observer>,
     connection: &'a ConnectionInfo,
     now: Now,
@@ -38,23 +38,23 @@ pub struct Observing<'a> {
 impl<'a> Observing<'a> {
     /// Observes at the time when the request arrived. Returns `None` without diagnoses, and for the requests of nodes.
     #[inline]
-    pub fn of(context: &'a RequestContext) -> Option<Observing<'a>> {
+    pub(crate) fn of(context: &'a RequestContext) -> Option<Observing<'a>> {
         let observer = context.node().testing.observer.as_ref().filter(|_| is_of_client(&context.connection))?;
         Some(Observing { observer, connection: &context.connection, now: context.received })
     }
 
     /// Observes at the present time.
     #[inline]
-    pub fn of_connection(connection: &'a ConnectionInfo) -> Option<Observing<'a>> {
+    pub(crate) fn of_connection(connection: &'a ConnectionInfo) -> Option<Observing<'a>> {
         let observer = connection.node.testing.observer.as_ref().filter(|_| is_of_client(connection))?;
         Some(Observing { observer, connection, now: connection.node.clock.now() })
     }
 
-    pub fn at(self, now: Now) -> Observing<'a> {
+    pub(crate) fn at(self, now: Now) -> Observing<'a> {
         Observing { now, ..self }
     }
 
-    pub fn record(&self, event: Event<'_>) {
+    pub(crate) fn record(&self, event: Event<'_>) {
         let connection = self.connection;
         if matches!(event, Event::BeganWriting { .. }) {
             self.observer.strict_notice.lock().on_produced(connection.number);
@@ -67,7 +67,7 @@ impl<'a> Observing<'a> {
     }
 
     /// Records a finished request for the resources in `names`.
-    pub fn request(&self, api_key: i16, names: &Names) {
+    pub(crate) fn request(&self, api_key: i16, names: &Names) {
         use ApiKey::*;
         self.sent(ApiKey::try_from(api_key).ok());
         match ApiKey::try_from(api_key) {
@@ -89,12 +89,12 @@ impl<'a> Observing<'a> {
         }
     }
 
-    pub fn asked_for_api_versions(&self, version: i16) {
+    pub(crate) fn asked_for_api_versions(&self, version: i16) {
         self.observer.strict_notice.lock().on_api_versions(self.connection.number, version);
     }
 
     /// Records that the client is about to get a topic that its Metadata request has created.
-    pub fn got_new_topic(&self, topic: &str, client_id: &str, metadata_version: i16) {
+    pub(crate) fn got_new_topic(&self, topic: &str, client_id: &str, metadata_version: i16) {
         let ConnectionInfo { node, number, .. } = self.connection;
         // With ZooKeeper, Kafka returns LEADER_NOT_AVAILABLE, which these clients expect.
         if !is_before(node.testing.as_version, FIRST_WITH_KRAFT) {
@@ -105,7 +105,7 @@ impl<'a> Observing<'a> {
     }
 
     /// Records that the client is about to get the addresses of the brokers.
-    pub fn got_addresses(&self) {
+    pub(crate) fn got_addresses(&self) {
         let ConnectionInfo { node, listener, local, .. } = self.connection;
         let image = node.metadata.image();
         let endpoint = image.broker(node.id).and_then(|broker| broker.listeners.get(&**listener));
@@ -116,13 +116,13 @@ impl<'a> Observing<'a> {
     }
 
     /// Notes those of the topics that do not exist.
-    pub fn asked_for_topics<'b>(&self, names: impl Iterator<Item = &'b str>) {
+    pub(crate) fn asked_for_topics<'b>(&self, names: impl Iterator<Item = &'b str>) {
         let image = self.connection.node.metadata.image();
         let missing = names.filter(|name| image.topic(name).is_none() && validate_topic_name(name).is_ok());
         missing.take(MISSING_TOPICS_MAX).for_each(|name| self.record(Event::TopicMissing(name)));
     }
 
-    pub fn fetched<'b>(&self, partitions: impl Iterator<Item = (&'b Arc<Replica>, Fetched<'b>)>) {
+    pub(crate) fn fetched<'b>(&self, partitions: impl Iterator<Item = (&'b Arc<Replica>, Fetched<'b>)>) {
         let mut state = self.at_advertised_address();
         for (replica, fetched) in partitions {
             let producer_at = |offset| {
@@ -135,7 +135,7 @@ impl<'a> Observing<'a> {
         }
     }
 
-    pub fn produced(
+    pub(crate) fn produced(
         &self,
         topic: &TopicImage,
         index: i32,
@@ -158,14 +158,14 @@ impl<'a> Observing<'a> {
     }
 
     /// Records that the client has asked for the end offset of a partition.
-    pub fn got_end_offset(&self, replica: &Replica, offset: i64, log_start_offset: i64) {
+    pub(crate) fn got_end_offset(&self, replica: &Replica, offset: i64, log_start_offset: i64) {
         if !is_internal_topic(&replica.topic) {
             let partition = TopicPartition::new(&replica.topic, replica.index);
             self.record(Event::GotEndOffset { partition, offset, records: offset - log_start_offset });
         }
     }
 
-    pub fn rejected(&self, cause: &Cause, names: &Names) {
+    pub(crate) fn rejected(&self, cause: &Cause, names: &Names) {
         self.sent(None);
         let Some(id) = cause.id() else { return };
         let topic = match cause {
@@ -231,13 +231,13 @@ fn is_of_client(connection: &ConnectionInfo) -> bool {
 }
 
 /// Notes that the peer has closed the connection, although a Fetch may still be waiting on it.
-pub fn peer_left(connection: &ConnectionInfo) {
+pub(crate) fn peer_left(connection: &ConnectionInfo) {
     if let Some(tracker) = connection.observed.lock().watch.tracker() {
         tracker.on_closed(connection.node.clock.now().wall_ms);
     }
 }
 
-pub fn closed(connection: &ConnectionInfo) {
+pub(crate) fn closed(connection: &ConnectionInfo) {
     let Some(observer) = &connection.node.testing.observer else { return };
     // Do this for nodes too, because a Kafka follower is listed as a client until its first fetch.
     observer.remove_connection(connection.number);

@@ -38,7 +38,7 @@ pub struct Consumers {
 }
 
 impl Consumers {
-    pub fn on_responded(&self, group: &str, member_id: &str, connection: &Arc<Activity>) {
+    pub(crate) fn on_responded(&self, group: &str, member_id: &str, connection: &Arc<Activity>) {
         if group.len() + member_id.len() <= NAMES_BYTES_MAX {
             self.responded_to.lock().insert((group.to_owned(), member_id.to_owned()), Arc::downgrade(connection));
         }
@@ -75,7 +75,7 @@ impl Consumers {
         pause.filter(|(_, until)| Instant::now() < *until).map(|(stage, _)| stage)
     }
 
-    pub fn on_paused_fetch(&self, client_id: &str, topic: &str, index: i32, connection: usize) {
+    pub(crate) fn on_paused_fetch(&self, client_id: &str, topic: &str, index: i32, connection: usize) {
         let mut fetched = self.fetched.lock();
         if fetched.len() < ENTRIES_MAX && client_id.len() + topic.len() <= NAMES_BYTES_MAX {
             fetched.insert((client_id.to_owned(), topic.to_owned(), index, connection));

@@ -65,7 +65,7 @@ impl Controls {
 
     /// Whether an idempotent producer's batch overtakes one that a fault has rejected. A log accepts any sequence from
     /// an unknown producer, and would then never accept the first batch; a real fault would have hit both.
-    pub fn overtakes(
+    pub(crate) fn overtakes(
         &self,
         topic: &str,
         index: i32,
@@ -163,12 +163,12 @@ impl Fault {
     const CHAOS_ID: u64 = 0;
 
     /// Returns a fault for all of one request.
-    pub fn of_chaos(effect: Effect) -> Fault {
+    pub(crate) fn of_chaos(effect: Effect) -> Fault {
         let (api_key, client_id, subject, times, until, hits, asked) = Default::default();
         Fault { id: Fault::CHAOS_ID, api_key, client_id, subject, effect, times, until, hits, asked }
     }
 
-    pub fn is_of_chaos(&self) -> bool {
+    pub(crate) fn is_of_chaos(&self) -> bool {
         self.id == Fault::CHAOS_ID
     }
 
@@ -180,7 +180,7 @@ impl Fault {
         self.until.is_none_or(|until| Instant::now() < until)
     }
 
-    pub fn is_for(&self, api_key: i16, client_id: &str) -> bool {
+    pub(crate) fn is_for(&self, api_key: i16, client_id: &str) -> bool {
         self.api_key.is_none_or(|key| key == api_key) && self.client_id.as_ref().is_none_or(|id| id == client_id)
     }
 

@@ -41,7 +41,7 @@ pub(crate) struct Seen {
 
 /// The thing that a handler is about to work on.
 #[derive(Clone, Copy, Debug)]
-pub enum FaultTarget<'a> {
+pub(crate) enum FaultTarget<'a> {
     /// The request as a whole, where it names nothing.
     Request,
     Resource(Resource<'a>),

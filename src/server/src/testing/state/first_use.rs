@@ -39,7 +39,7 @@ struct Hidden {
 
 impl FirstUse {
     /// Hides topics that are about to be created, so that no other connection sees them first.
-    pub fn on_creating<'a>(&self, names: impl Iterator<Item = &'a str>, now: Instant) {
+    pub(crate) fn on_creating<'a>(&self, names: impl Iterator<Item = &'a str>, now: Instant) {
         let mut topics = self.topics.lock();
         if topics.len() >= PRUNED_FROM {
             topics.retain(|_, hidden| now < hidden.until);
@@ -49,7 +49,7 @@ impl FirstUse {
     }
 
     /// Restarts a topic's time. `id` is `None` if the creation has failed.
-    pub fn on_creation_ended(&self, name: &str, id: Option<Uuid>, now: Instant) {
+    pub(crate) fn on_creation_ended(&self, name: &str, id: Option<Uuid>, now: Instant) {
         let mut topics = self.topics.lock();
         topics.remove(name);
         if id.is_some() && topics.len() < TOPICS_MAX {
@@ -57,21 +57,21 @@ impl FirstUse {
         }
     }
 
-    pub fn hides_topic(&self, name: &str, id: Uuid, now: Instant) -> bool {
+    pub(crate) fn hides_topic(&self, name: &str, id: Uuid, now: Instant) -> bool {
         self.topics.lock().get(name).is_some_and(|hidden| now < hidden.until && hidden.id.is_none_or(|it| it == id))
     }
 
     /// Whether Kafka would still be fetching its first block of producer ids. The first call starts that time.
-    pub fn hides_producer_ids(&self, now: Instant) -> bool {
+    pub(crate) fn hides_producer_ids(&self, now: Instant) -> bool {
         now < *self.producer_ids_ready.get_or_init(|| now + HIDDEN_TIME)
     }
 
     /// Whether the topic has been hidden at any time in the last `period`.
-    pub fn has_hidden_topic(&self, name: &str, period: Duration, now: Instant) -> bool {
+    pub(crate) fn has_hidden_topic(&self, name: &str, period: Duration, now: Instant) -> bool {
         self.topics.lock().get(name).is_some_and(|hidden| now < hidden.until + period)
     }
 
-    pub fn has_hidden_producer_ids(&self, period: Duration, now: Instant) -> bool {
+    pub(crate) fn has_hidden_producer_ids(&self, period: Duration, now: Instant) -> bool {
         self.producer_ids_ready.get().is_some_and(|ready| now < *ready + period)
     }
 }

@@ -91,11 +91,11 @@ impl Observer {
         self.observations.lock().record(client, connection as u64, event, now_ms);
     }
 
-    pub fn note_eviction(&self, group: &str, member_id: &str, now_ms: i64) {
+    pub(crate) fn note_eviction(&self, group: &str, member_id: &str, now_ms: i64) {
         self.observations.lock().note_eviction(group, member_id, now_ms);
     }
 
-    pub fn note_commits(&self, group: &str, offsets: impl Iterator<Item = (TopicPartition, i64)>) {
+    pub(crate) fn note_commits(&self, group: &str, offsets: impl Iterator<Item = (TopicPartition, i64)>) {
         let mut observations = self.observations.lock();
         offsets.for_each(|(partition, offset)| observations.note_commit(group, partition, offset));
     }
@@ -129,11 +129,11 @@ impl Observer {
         });
     }
 
-    pub fn add_connection(&self, number: usize, connection: ClientConnection) {
+    pub(crate) fn add_connection(&self, number: usize, connection: ClientConnection) {
         self.connections.lock().insert(number, connection);
     }
 
-    pub fn remove_connection(&self, number: usize) {
+    pub(crate) fn remove_connection(&self, number: usize) {
         self.connections.lock().remove(&number);
         strict_notice::log(self.strict_notice.lock().on_closed(number));
     }

@@ -54,14 +54,14 @@ enum Caller {
 }
 
 impl StrictNotice {
-    pub fn on_api_versions(&mut self, number: usize, api_versions_version: i16) {
+    pub(crate) fn on_api_versions(&mut self, number: usize, api_versions_version: i16) {
         if api_versions_version < 3 && !self.is_given && self.connections.len() < CONNECTIONS_MAX {
             let connection = Connection { api_versions_version, has_joined_group: false, deferred: None };
             self.connections.entry(number).or_insert(connection);
         }
     }
 
-    pub fn on_auto_created(&mut self, number: usize, creation: AutoCreation<'_>) -> Option<Notice> {
+    pub(crate) fn on_auto_created(&mut self, number: usize, creation: AutoCreation<'_>) -> Option<Notice> {
         let connection = self.connections.get_mut(&number);
         let notice = Notice { caller: caller(connection.as_deref(), creation)?, topic: creation.topic.to_owned() };
         match connection {
@@ -73,25 +73,25 @@ impl StrictNotice {
         }
     }
 
-    pub fn on_produced(&mut self, number: usize) {
+    pub(crate) fn on_produced(&mut self, number: usize) {
         if let Some(connection) = self.connections.get_mut(&number) {
             connection.deferred = None;
         }
     }
 
-    pub fn on_joined_group(&mut self, number: usize) -> Option<Notice> {
+    pub(crate) fn on_joined_group(&mut self, number: usize) -> Option<Notice> {
         let connection = self.connections.get_mut(&number)?;
         connection.has_joined_group = true;
         let notice = connection.deferred.take()?;
         self.give(notice)
     }
 
-    pub fn on_closed(&mut self, number: usize) -> Option<Notice> {
+    pub(crate) fn on_closed(&mut self, number: usize) -> Option<Notice> {
         let notice = self.connections.remove(&number)?.deferred?;
         self.give(notice)
     }
 
-    pub fn on_stopping(&mut self) -> Option<Notice> {
+    pub(crate) fn on_stopping(&mut self) -> Option<Notice> {
         let notice = self.connections.values_mut().find_map(|connection| connection.deferred.take())?;
         self.give(notice)
     }

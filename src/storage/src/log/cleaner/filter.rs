@@ -115,7 +115,7 @@ pub(super) fn marker(header: &BatchHeader, batch: &[u8]) -> Result<Marker, Filte
 
 impl Filter<'_> {
     /// Filters one batch.
-    pub fn apply<'b>(
+    pub(super) fn apply<'b>(
         &self,
         header: &BatchHeader,
         batch: &'b [u8],
@@ -162,7 +162,7 @@ impl Filter<'_> {
     }
 
     /// Whether the batch's tombstones, or its marker, need not be kept any longer.
-    pub fn may_purge(&self, header: &BatchHeader) -> bool {
+    pub(crate) fn may_purge(&self, header: &BatchHeader) -> bool {
         header.delete_horizon_ms().is_some_and(|horizon| horizon <= self.now_ms)
             && header.last_offset() < self.purge_limit
     }

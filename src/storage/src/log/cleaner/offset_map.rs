@@ -13,7 +13,7 @@ use std::hash::{DefaultHasher, Hasher};
 pub(super) type KeyHash = [u64; 2];
 
 /// Bytes of an entry: hash and offset.
-pub const BYTES_PER_ENTRY: u64 = 24;
+pub(crate) const BYTES_PER_ENTRY: u64 = 24;
 
 /// The number of slots that are derived from the hash before probing becomes linear.
 const HASH_PROBES: usize = 12;
@@ -25,7 +25,7 @@ const FIRST_SLOTS: usize = 8;
 
 /// Maps the hash of each key to its latest offset.
 #[derive(Debug)]
-pub struct OffsetMap {
+pub(crate) struct OffsetMap {
     shards: Vec<Shard>,
     entries: usize,
     latest_offset: i64,
@@ -34,20 +34,20 @@ pub struct OffsetMap {
 
 impl OffsetMap {
     /// Creates an empty map that can grow to `slots` slots, and at least two.
-    pub fn new(slots: usize, seed: u64) -> OffsetMap {
+    pub(crate) fn new(slots: usize, seed: u64) -> OffsetMap {
         let count = (slots / SHARD_SLOTS_MIN).clamp(1, SHARDS_MAX);
         let shards = (0..count).map(|index| Shard::new((slots.max(2) - index).div_ceil(count))).collect();
         OffsetMap { shards, entries: 0, latest_offset: -1, seed }
     }
 
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.shards.iter_mut().for_each(|shard| *shard = Shard::new(shard.slots_max));
         self.entries = 0;
         self.latest_offset = -1;
     }
 
     /// Returns the number of slots to which the map can grow.
-    pub fn slots(&self) -> usize {
+    pub(crate) fn slots(&self) -> usize {
         self.shards.iter().map(|shard| shard.slots_max).sum()
     }
 
@@ -55,31 +55,31 @@ impl OffsetMap {
         self.shards.iter().map(|shard| shard.slots.capacity() * BYTES_PER_ENTRY as usize).sum()
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.entries
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.entries == 0
     }
 
     /// Returns the offset up to which the map contains every key, or -1 at first.
-    pub fn latest_offset(&self) -> i64 {
+    pub(crate) fn latest_offset(&self) -> i64 {
         self.latest_offset
     }
 
     /// Records that all keys up to `offset` have been inserted.
-    pub fn update_latest_offset(&mut self, offset: i64) {
+    pub(crate) fn update_latest_offset(&mut self, offset: i64) {
         self.latest_offset = offset;
     }
 
     /// Returns the share of the slots that is in use.
-    pub fn utilization(&self) -> f64 {
+    pub(crate) fn utilization(&self) -> f64 {
         self.entries as f64 / self.slots() as f64
     }
 
     /// Records the newest offset of `key`. Returns false if the map is full.
-    pub fn put(&mut self, key: &[u8], offset: i64) -> bool {
+    pub(crate) fn put(&mut self, key: &[u8], offset: i64) -> bool {
         self.put_hash(self.hash(key), offset)
     }
 
@@ -98,7 +98,7 @@ impl OffsetMap {
     }
 
     /// Returns the newest offset of `key`, or -1 if the map does not contain it.
-    pub fn get(&self, key: &[u8]) -> i64 {
+    pub(crate) fn get(&self, key: &[u8]) -> i64 {
         self.get_hash(self.hash(key))
     }
 

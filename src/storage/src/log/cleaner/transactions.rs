@@ -34,7 +34,7 @@ pub(super) struct Transactions {
 }
 
 impl Transactions {
-    pub fn add_aborted(&mut self, txns: Vec<AbortedTxn>) {
+    pub(crate) fn add_aborted(&mut self, txns: Vec<AbortedTxn>) {
         self.upcoming.extend(txns.into_iter().map(|txn| Reverse(ByStart(txn.first_offset, txn))));
     }
 
@@ -49,7 +49,7 @@ impl Transactions {
     }
 
     /// Records a control batch, and returns whether it may be removed.
-    pub fn on_control_batch(&mut self, producer_id: i64, last_offset: i64, marker: Marker) -> bool {
+    pub(crate) fn on_control_batch(&mut self, producer_id: i64, last_offset: i64, marker: Marker) -> bool {
         self.consume_up_to(last_offset);
         match marker {
             Marker::Empty => true,
@@ -66,7 +66,7 @@ impl Transactions {
     }
 
     /// Records a data batch, and returns whether it belongs to an aborted transaction.
-    pub fn on_batch(&mut self, producer_id: i64, last_offset: i64, transactional: bool) -> bool {
+    pub(crate) fn on_batch(&mut self, producer_id: i64, last_offset: i64, transactional: bool) -> bool {
         self.consume_up_to(last_offset);
         if !transactional {
             return false;

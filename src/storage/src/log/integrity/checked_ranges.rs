@@ -70,40 +70,40 @@ pub(in crate::log) struct Checked {
 
 impl Checked {
     /// Creates the state for a segment that had `old_end` bytes when it was opened.
-    pub fn new(old_end: u64) -> Checked {
+    pub(crate) fn new(old_end: u64) -> Checked {
         Checked { old_end, ..Checked::default() }
     }
 
-    pub fn old_end(&self) -> u64 {
+    pub(crate) fn old_end(&self) -> u64 {
         self.old_end
     }
 
-    pub fn limit_old_end(&mut self, size: u64) {
+    pub(crate) fn limit_old_end(&mut self, size: u64) {
         self.old_end = self.old_end.min(size);
     }
 
     /// Whether a snapshot of this generation shows the bytes that the segment has now.
-    pub fn is_current_in(&self, generation: u64) -> bool {
+    pub(crate) fn is_current_in(&self, generation: u64) -> bool {
         generation >= self.truncated_in
     }
 
-    pub fn covers(&self, bytes: &Range<u64>) -> bool {
+    pub(crate) fn covers(&self, bytes: &Range<u64>) -> bool {
         let end = bytes.end.min(self.old_end);
         bytes.start >= end
             || self.spans.iter().any(|(start, span_end)| *start <= bytes.start && end <= span_end.position)
     }
 
     /// Returns the end of the checked range that contains `position` or ends there.
-    pub fn end_of_span(&self, position: u64) -> Option<Cursor> {
+    pub(crate) fn end_of_span(&self, position: u64) -> Option<Cursor> {
         self.spans.iter().find(|(start, end)| (*start..=end.position).contains(&position)).map(|(_, end)| *end)
     }
 
     /// Returns the last end of a checked range at or before `position`.
-    pub fn cursor_before(&self, position: u64) -> Option<Cursor> {
+    pub(crate) fn cursor_before(&self, position: u64) -> Option<Cursor> {
         self.spans.iter().map(|(_, end)| *end).filter(|end| end.position <= position).max_by_key(|end| end.position)
     }
 
-    pub fn add_span(&mut self, mut start: u64, mut end: Cursor) {
+    pub(crate) fn add_span(&mut self, mut start: u64, mut end: Cursor) {
         let from = start;
         let to = end.position;
         for (other_start, other_end) in self.spans.extract_if(.., |(start, end)| *start <= to && from <= end.position) {
@@ -120,7 +120,7 @@ impl Checked {
     }
 
     /// Records a corrupt range. Returns false if it was already known.
-    pub fn add_corruption(&mut self, new: CorruptRange) -> bool {
+    pub(crate) fn add_corruption(&mut self, new: CorruptRange) -> bool {
         let at = self.corruption.partition_point(|known| known.bytes.start <= new.bytes.start);
         let is_full = self.corruption.len() >= CORRUPT_RANGES_MAX;
         match self.corruption.get_mut(at.saturating_sub(1)) {
@@ -140,18 +140,18 @@ impl Checked {
     }
 
     /// Returns the offsets of the first corrupt range that overlaps `offsets`.
-    pub fn lost_in(&self, offsets: Range<i64>) -> Option<Range<i64>> {
+    pub(crate) fn lost_in(&self, offsets: Range<i64>) -> Option<Range<i64>> {
         let overlaps = |lost: &Range<i64>| lost.start.max(offsets.start) < lost.end.min(offsets.end);
         self.corruption.iter().map(|corruption| corruption.offsets.clone()).find(overlaps)
     }
 
     /// Returns the first corrupt range that ends after `position`.
-    pub fn corruption_from(&self, position: u64) -> Option<Range<u64>> {
+    pub(crate) fn corruption_from(&self, position: u64) -> Option<Range<u64>> {
         self.corruption.iter().map(|corruption| corruption.bytes.clone()).find(|bytes| bytes.end > position)
     }
 
     /// Prepares for a truncation at `position`, which begins this `generation` of the log.
-    pub fn truncate(&mut self, position: u64, generation: u64) {
+    pub(crate) fn truncate(&mut self, position: u64, generation: u64) {
         self.old_end = self.old_end.min(position);
         self.corruption.retain(|corruption| corruption.bytes.start < position);
         self.truncated_in = generation;

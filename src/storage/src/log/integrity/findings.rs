@@ -30,42 +30,42 @@ pub(in crate::log) struct Findings {
 }
 
 impl Findings {
-    pub fn set_pending(&self) {
+    pub(crate) fn set_pending(&self) {
         self.is_pending.store(true, Ordering::SeqCst);
     }
 
-    pub fn suspect_files(&self) {
+    pub(crate) fn suspect_files(&self) {
         self.has_suspect_files.store(true, Ordering::SeqCst);
         self.set_pending();
     }
 
-    pub fn is_pending(&self) -> bool {
+    pub(crate) fn is_pending(&self) -> bool {
         self.is_pending.load(Ordering::SeqCst)
     }
 
-    pub fn take_pending(&self) -> bool {
+    pub(crate) fn take_pending(&self) -> bool {
         self.is_pending.swap(false, Ordering::SeqCst)
     }
 
-    pub fn take_suspect_files(&self) -> bool {
+    pub(crate) fn take_suspect_files(&self) -> bool {
         self.has_suspect_files.swap(false, Ordering::SeqCst)
     }
 
-    pub fn take_counts(&self) -> CheckCounts {
+    pub(crate) fn take_counts(&self) -> CheckCounts {
         let [bytes, losses, rebuilt_indexes] =
             [&self.bytes, &self.losses, &self.rebuilt_indexes].map(|count| count.swap(0, Ordering::Relaxed));
         CheckCounts { bytes, losses, rebuilt_indexes }
     }
 
-    pub fn count_bytes(&self, bytes: u64) {
+    pub(crate) fn count_bytes(&self, bytes: u64) {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    pub fn count_loss(&self) {
+    pub(crate) fn count_loss(&self) {
         self.losses.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub fn count_rebuilt_index(&self) {
+    pub(crate) fn count_rebuilt_index(&self) {
         self.rebuilt_indexes.fetch_add(1, Ordering::Relaxed);
     }
 }

@@ -21,20 +21,20 @@ pub(in crate::log) struct NewestGap(pub Option<Range<i64>>);
 impl NewestGap {
     /// Whether the gap before this batch was accepted. The batch after the newest gap must have exactly the recorded
     /// offset, so a flipped bit in it is still detected.
-    pub fn explains(&self, header: &BatchHeader) -> bool {
+    pub(crate) fn explains(&self, header: &BatchHeader) -> bool {
         let Some(gap) = &self.0 else { return false };
         (!gap.is_empty() && header.base_offset == gap.end) || header.next_offset() <= gap.start
     }
 
     /// Records `gap`, unless a newer one is known. It replaces an empty gap with the same end.
-    pub fn accept(&mut self, gap: Range<i64>) {
+    pub(crate) fn accept(&mut self, gap: Range<i64>) {
         if self.0.as_ref().is_none_or(|newest| newest.end < gap.end || *newest == (gap.end..gap.end)) {
             self.0 = Some(gap);
         }
     }
 
     /// Forgets the gaps beyond `log_end_offset`.
-    pub fn truncate(&mut self, log_end_offset: i64) {
+    pub(crate) fn truncate(&mut self, log_end_offset: i64) {
         if self.0.as_ref().is_some_and(|gap| gap.end > log_end_offset) {
             self.0 = Some(log_end_offset..log_end_offset);
         }
@@ -66,7 +66,7 @@ pub(in crate::log) struct StoredGaps {
 
 impl StoredGaps {
     /// Judges a gap between `segment` and the one at `next_base` by the manifest alone.
-    pub fn after(&self, segment: &Segment, next_base: i64) -> GapAfter {
+    pub(crate) fn after(&self, segment: &Segment, next_base: i64) -> GapAfter {
         let (base, size) = (segment.base_offset, segment.size());
         if self.is_reliable && !self.may_hide_loss && self.listed.contains(&(base, size, next_base)) {
             return GapAfter::Accepted;

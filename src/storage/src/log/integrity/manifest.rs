@@ -90,7 +90,7 @@ pub(in crate::log) struct Listing {
 
 impl Listing {
     /// Parses a manifest, skipping corrupt lines.
-    pub fn parse(bytes: &[u8]) -> Listing {
+    pub(crate) fn parse(bytes: &[u8]) -> Listing {
         let mut listing = Listing::default();
         for text in lines(bytes).flatten() {
             let Some((kind, numbers)) = text.split_once(' ') else { continue };
@@ -122,19 +122,19 @@ impl Listing {
     }
 
     /// Whether a manifest is empty or has a corrupt line.
-    pub fn is_corrupt(bytes: &[u8]) -> bool {
+    pub(crate) fn is_corrupt(bytes: &[u8]) -> bool {
         lines(bytes).any(|line| line.is_none())
     }
 
     /// Whether a power failure explains all corrupt lines: it leaves only zeros and an incomplete last line.
-    pub fn is_at_worst_torn(bytes: &[u8]) -> bool {
+    pub(crate) fn is_at_worst_torn(bytes: &[u8]) -> bool {
         let mut lines = bytes.split_inclusive(|byte| *byte == b'\n');
         lines.all(|line| !line.ends_with(b"\n") || line.contains(&0) || !Listing::is_corrupt(line))
     }
 
     /// Whether a corrupt line is where [`Self::encode`] puts the losses. Zeros there look like a torn write, but may as
     /// well have replaced a synced line.
-    pub fn may_hide_loss(bytes: &[u8]) -> bool {
+    pub(crate) fn may_hide_loss(bytes: &[u8]) -> bool {
         let may_precede_loss = |text: &str| text.starts_with("compaction ") || text.starts_with("lost ");
         !bytes.is_empty() && lines(bytes).find(|line| !line.is_some_and(may_precede_loss)) == Some(None)
     }
@@ -226,7 +226,7 @@ pub(in crate::log) struct ManifestWriter<'a> {
 
 impl ManifestWriter<'_> {
     /// Appends the line of the newest closed segment. Returns false if the file has to be rewritten instead.
-    pub fn append_segment(&mut self) -> io::Result<bool> {
+    pub(crate) fn append_segment(&mut self) -> io::Result<bool> {
         let [.., closed, active] = self.segments else { return Ok(false) };
         let segments = vec![ListedSegment::new(closed, active.base_offset)];
         self.append(&Listing { segments, ..Listing::default() }, closed.base_offset..active.base_offset)
@@ -234,7 +234,7 @@ impl ManifestWriter<'_> {
 
     /// Appends a new `gap`, `deleted` or `in_sync` entry, of which the last line counts. Unlike a rewrite, this cannot
     /// tear the other lines, so it needs no sync. Returns false if the file has to be rewritten instead.
-    pub fn append_update(&mut self, update: &Listing) -> io::Result<bool> {
+    pub(crate) fn append_update(&mut self, update: &Listing) -> io::Result<bool> {
         self.manifest.updates += 1;
         let Some(active) = self.segments.last().filter(|_| self.manifest.updates <= UPDATES_MAX) else {
             return Ok(false);
@@ -264,19 +264,19 @@ impl ManifestWriter<'_> {
     }
 
     /// Rewrites the file if its contents have changed.
-    pub fn replace(&mut self) -> Result<(), StorageError> {
+    pub(crate) fn replace(&mut self) -> Result<(), StorageError> {
         self.replace_with(self.sync_time())
     }
 
     /// Returns when a rewrite has to be synced. The manifest may be the only record of a loss, or of gaps that the
     /// cleanup policy does not explain. A power cut must then leave the old or the new contents.
-    pub fn sync_time(&self) -> SyncTime {
+    pub(crate) fn sync_time(&self) -> SyncTime {
         let has_loss = !self.lost.is_empty() || self.manifest.skipping.is_some();
         let is_needed = has_loss || (self.manifest.gap.0.is_some() && !self.is_compacted);
         if is_needed { SyncTime::Now } else { SyncTime::NextFlush }
     }
 
-    pub fn replace_with(&mut self, sync: SyncTime) -> Result<(), StorageError> {
+    pub(crate) fn replace_with(&mut self, sync: SyncTime) -> Result<(), StorageError> {
         let deleting = self.deleting();
         let first_base = self.segments.iter().take(1).chain(self.undeleted).map(|it| it.base_offset).min();
         let manifest = &mut *self.manifest;
@@ -333,7 +333,7 @@ impl ManifestWriter<'_> {
     }
 
     /// Removes the file, which needs no disk space.
-    pub fn remove(&mut self) -> Result<(), StorageError> {
+    pub(crate) fn remove(&mut self) -> Result<(), StorageError> {
         remove_if_exists(&*self.files.storage, &self.files.path(MANIFEST))
             .map_err(|e| self.files.error(MANIFEST, e))?;
         self.manifest.written = 0;

@@ -69,20 +69,20 @@ pub(in crate::log) struct SegmentCheck<'a> {
 }
 
 impl SegmentCheck<'_> {
-    pub fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.index + 1 < self.log.segments.len()
     }
 
-    pub fn start(&self) -> Cursor {
+    pub(crate) fn start(&self) -> Cursor {
         Cursor { position: 0, next_offset: self.segment.base_offset, epoch: None }
     }
 
-    pub fn is_checked(&self, bytes: &Range<u64>) -> bool {
+    pub(crate) fn is_checked(&self, bytes: &Range<u64>) -> bool {
         self.segment.checked().covers(bytes)
     }
 
     /// Checks the batches that overlap `bytes`, unless this process has written or checked them.
-    pub fn check(&self, bytes: Range<u64>) -> Result<(), StorageError> {
+    pub(crate) fn check(&self, bytes: Range<u64>) -> Result<(), StorageError> {
         let checked = self.segment.checked();
         if checked.covers(&bytes) {
             return Ok(());
@@ -97,7 +97,7 @@ impl SegmentCheck<'_> {
     }
 
     /// Checks the batches that overlap `bytes`, even if they were checked before.
-    pub fn check_again(&self, bytes: Range<u64>) -> Result<(), StorageError> {
+    pub(crate) fn check_again(&self, bytes: Range<u64>) -> Result<(), StorageError> {
         // The batch at an index entry has no known predecessor, so the walk begins one entry earlier.
         let entry_before = |position: u64| self.segment.batch_start_before(position).unwrap_or(0);
         let start = entry_before(bytes.start);
@@ -110,7 +110,7 @@ impl SegmentCheck<'_> {
     }
 
     /// Checks from a verified position through the batch that holds the byte before `to`.
-    pub fn check_from(&self, start: Cursor, to: u64, keeps_batches: bool) -> Result<Walked, StorageError> {
+    pub(crate) fn check_from(&self, start: Cursor, to: u64, keeps_batches: bool) -> Result<Walked, StorageError> {
         let walked = match self.walk(start, to, OnBadBatch::GiveUp, keeps_batches)? {
             Some(walked) => Some(walked),
             None => self.walk(start, to, OnBadBatch::Resolve, keeps_batches)?,
@@ -121,7 +121,7 @@ impl SegmentCheck<'_> {
     }
 
     /// Returns the error for a snapshot that predates a truncation. The reader retries with a newer snapshot.
-    pub fn outdated(&self) -> StorageError {
+    pub(crate) fn outdated(&self) -> StorageError {
         self.segment
             .error(std::io::Error::new(std::io::ErrorKind::Interrupted, "the segment was truncated during the check"))
     }

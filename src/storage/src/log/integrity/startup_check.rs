@@ -56,7 +56,7 @@ pub(in crate::log) struct Suspicion<'a> {
 }
 
 impl<'a> Suspicion<'a> {
-    pub fn new(context: &'a LoadContext<'a>) -> Suspicion<'a> {
+    pub(crate) fn new(context: &'a LoadContext<'a>) -> Suspicion<'a> {
         Suspicion {
             context,
             manifest: Manifest::default(),
@@ -73,12 +73,12 @@ impl<'a> Suspicion<'a> {
         }
     }
 
-    pub fn add(&mut self, offsets: Range<i64>) {
+    pub(crate) fn add(&mut self, offsets: Range<i64>) {
         self.offsets.add(offsets);
     }
 
     /// Reads the manifest and takes it out of `entries`, so that it is not removed as a leftover.
-    pub fn read_manifest(&mut self, entries: &mut Vec<DirEntry>) -> Result<(), LogError> {
+    pub(crate) fn read_manifest(&mut self, entries: &mut Vec<DirEntry>) -> Result<(), LogError> {
         self.is_swapping = entries.iter().any(|entry| entry.name.ends_with(SWAP_SUFFIX));
         if entries.extract_if(.., |entry| entry.name == MANIFEST).count() > 0 {
             let bytes = match self.context.files.storage.read(&self.context.files.path(MANIFEST)) {
@@ -103,7 +103,7 @@ impl<'a> Suspicion<'a> {
 
     /// Removes the indexes of segments whose deletion was interrupted. Otherwise they would be taken for the indexes of
     /// a lost segment.
-    pub fn finish_deletions(&self, entries: &mut Vec<DirEntry>) -> Result<(), LogError> {
+    pub(crate) fn finish_deletions(&self, entries: &mut Vec<DirEntry>) -> Result<(), LogError> {
         let suffix = format!("{LOG_SUFFIX}{DELETED_SUFFIX}");
         let deleted = entries.iter().filter(|e| e.name.ends_with(&suffix)).filter_map(|e| offset_of_name(&e.name));
         let has = |name: &str| entries.binary_search_by(|entry| entry.name.as_str().cmp(name)).is_ok();
@@ -120,7 +120,7 @@ impl<'a> Suspicion<'a> {
 
     /// Compares the segments with the manifest and with their indexes, before a recovery rebuilds those. `orphans` are
     /// the base offsets of indexes without a segment, each with whether it has entries.
-    pub fn suspect(&mut self, segments: &[Arc<Segment>], orphans: &[(i64, bool)]) -> Result<(), LogError> {
+    pub(crate) fn suspect(&mut self, segments: &[Arc<Segment>], orphans: &[(i64, bool)]) -> Result<(), LogError> {
         let size_at =
             |base: i64| segments.binary_search_by_key(&base, |s| s.base_offset).ok().map(|at| segments[at].size());
         let Listing { segments: listed, mut wanted, lost, deleted, isr_membership, .. } =
@@ -194,7 +194,7 @@ impl<'a> Suspicion<'a> {
 
     /// Checks a segment against its offset index before the index is rebuilt. The old index may be the only sign that
     /// the segment has lost its end.
-    pub fn suspect_by_index(&mut self, segment: &Segment, next_base: Option<i64>) -> Result<(), LogError> {
+    pub(crate) fn suspect_by_index(&mut self, segment: &Segment, next_base: Option<i64>) -> Result<(), LogError> {
         if let Some(next_base) = next_base.filter(|base| self.is_short_segment_a_loss(*base))
             && let Some(indexed) = indexed_beyond(segment, segment.size())
         {
@@ -207,7 +207,7 @@ impl<'a> Suspicion<'a> {
     }
 
     /// Judges a gap between `segment` and the next one.
-    pub fn gap_after(&self, segment: &Segment, next_base: i64) -> GapAfter {
+    pub(crate) fn gap_after(&self, segment: &Segment, next_base: i64) -> GapAfter {
         match self.gaps.after(segment, next_base) {
             // Kafka may have been killed after a compaction, and before it wrote its checkpoints.
             _ if self.is_inherited => GapAfter::Unknown,
@@ -221,7 +221,7 @@ impl<'a> Suspicion<'a> {
 
     /// Suspects the gaps after flushed segments, which recovery does not judge, if the manifest may have lost the
     /// record of a loss. The leader either has these records, or confirms the gaps.
-    pub fn suspect_flushed_gaps(&mut self, segments: &[Arc<Segment>]) -> Result<(), LogError> {
+    pub(crate) fn suspect_flushed_gaps(&mut self, segments: &[Arc<Segment>]) -> Result<(), LogError> {
         if !self.gaps.may_hide_loss || !self.context.has_no_gaps() {
             return Ok(());
         }
@@ -237,7 +237,7 @@ impl<'a> Suspicion<'a> {
     /// Suspects a loss if, after a clean shutdown, the leader epochs start before the first segment. That also happens
     /// just after tiered storage was disabled, so it counts only in a replicated log, whose leader knows the true
     /// start.
-    pub fn suspect_by_epochs(&mut self, segments: &[Arc<Segment>], epochs: &EpochCache) {
+    pub(crate) fn suspect_by_epochs(&mut self, segments: &[Arc<Segment>], epochs: &EpochCache) {
         let is_evidence = self.context.params.clean_shutdown
             && self.context.params.is_replicated
             && self.context.config.tiering.is_none();
@@ -248,7 +248,7 @@ impl<'a> Suspicion<'a> {
 
     /// Keeps checkpointed epochs that start in corrupt batches or in gaps. Recovery takes epochs from intact batches
     /// only, and a leader without such an epoch would make intact replicas truncate its records.
-    pub fn keep_epochs_of_lost_batches(&self, checkpointed: &EpochCache, epochs: &mut EpochCache) {
+    pub(crate) fn keep_epochs_of_lost_batches(&self, checkpointed: &EpochCache, epochs: &mut EpochCache) {
         let is_hidden = |entry: &&EpochEntry| {
             let next = epochs.entries().iter().find(|it| it.start_offset > entry.start_offset);
             let first = entry.start_offset..entry.start_offset.saturating_add(1);
@@ -263,7 +263,7 @@ impl<'a> Suspicion<'a> {
 
     /// Checks the suspect offsets, and returns those that are missing between segments. Corruption within a segment is
     /// recorded in that segment.
-    pub fn find_gaps(&mut self, log: &LogSnapshot) -> Result<LostOffsets, LogError> {
+    pub(crate) fn find_gaps(&mut self, log: &LogSnapshot) -> Result<LostOffsets, LogError> {
         let mut gaps = std::mem::take(&mut self.unfilled);
         for offsets in [&mut self.offsets, &mut gaps] {
             offsets.remove(i64::MIN..self.context.params.log_start_offset);
@@ -277,7 +277,7 @@ impl<'a> Suspicion<'a> {
     }
 
     /// Returns the manifest for the opened log. `wanted` lists the segments in which corruption was just found.
-    pub fn take_manifest(&mut self, mut wanted: Vec<ListedSegment>, log_end_offset: i64) -> Manifest {
+    pub(crate) fn take_manifest(&mut self, mut wanted: Vec<ListedSegment>, log_end_offset: i64) -> Manifest {
         let manifest = std::mem::take(&mut self.manifest);
         wanted.retain(|segment| !manifest.wanted.contains(segment));
         wanted.extend(manifest.wanted);
@@ -289,7 +289,7 @@ impl<'a> Suspicion<'a> {
     }
 
     /// Removes the indexes of missing segments. The manifest must have recorded the loss.
-    pub fn remove_orphans(self) -> Result<(), LogError> {
+    pub(crate) fn remove_orphans(self) -> Result<(), LogError> {
         let mut names = self.orphans.into_iter().flat_map(|base| INDEX_SUFFIXES.map(|suffix| file_name(base, suffix)));
         names.try_for_each(|name| self.context.remove(&name))
     }

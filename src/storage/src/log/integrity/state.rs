@@ -30,35 +30,35 @@ pub(in crate::log) struct Integrity {
 
 impl Integrity {
     /// Returns the lost offsets for a snapshot of the log.
-    pub fn share_lost(&self) -> Arc<LostOffsets> {
+    pub(crate) fn share_lost(&self) -> Arc<LostOffsets> {
         Arc::clone(&self.lost)
     }
 
     /// Whether the last write of the manifest has failed.
-    pub fn is_manifest_stale(&self) -> bool {
+    pub(crate) fn is_manifest_stale(&self) -> bool {
         self.manifest.as_ref().is_some_and(|manifest| manifest.is_stale)
     }
 
-    pub fn isr_membership(&self) -> Option<IsrMembership> {
+    pub(crate) fn isr_membership(&self) -> Option<IsrMembership> {
         self.manifest.as_ref()?.isr_membership
     }
 
     /// Sets [`Manifest::replacing`] in memory.
-    pub fn set_replacing(&mut self, segment: Option<ListedSegment>) {
+    pub(crate) fn set_replacing(&mut self, segment: Option<ListedSegment>) {
         if let Some(manifest) = &mut self.manifest {
             manifest.replacing = segment;
         }
     }
 
     /// Records a legitimate gap in memory. The caller writes the manifest.
-    pub fn accept_gap(&mut self, gap: Range<i64>) {
+    pub(crate) fn accept_gap(&mut self, gap: Range<i64>) {
         if let Some(manifest) = &mut self.manifest {
             manifest.gap.accept(gap);
         }
     }
 
     /// Forgets the gaps beyond `log_end_offset` in memory.
-    pub fn truncate_gaps(&mut self, log_end_offset: i64) {
+    pub(crate) fn truncate_gaps(&mut self, log_end_offset: i64) {
         self.manifest.iter_mut().for_each(|manifest| manifest.gap.truncate(log_end_offset));
     }
 

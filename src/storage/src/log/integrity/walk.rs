@@ -43,7 +43,7 @@ pub(in crate::log) struct Walk<'a> {
 
 impl<'a> Walk<'a> {
     /// Walks from the start of a batch whose offset is at least `next_offset`.
-    pub fn new(
+    pub(crate) fn new(
         segment: &'a dyn WalkedSegment,
         file: Arc<dyn File>,
         (start, size): (u64, u64),
@@ -55,26 +55,26 @@ impl<'a> Walk<'a> {
         Walk { segment, file, size, reach, reader, next_offset, bound, follows_zeros: false }
     }
 
-    pub fn next(&mut self) -> Result<Next, StorageError> {
+    pub(crate) fn next(&mut self) -> Result<Next, StorageError> {
         self.reader.next().map_err(|e| self.segment.error(e))
     }
 
     /// Accepts the current batch as in sequence, and advances.
-    pub fn accept(&mut self, header: &BatchHeader) {
+    pub(crate) fn accept(&mut self, header: &BatchHeader) {
         self.next_offset = header.next_offset();
         self.follows_zeros = false;
         self.reader.accept();
     }
 
     /// Returns the position of the next intact batch after the corruption at `position`.
-    pub fn next_intact(&self, position: u64) -> Result<Option<u64>, StorageError> {
+    pub(crate) fn next_intact(&self, position: u64) -> Result<Option<u64>, StorageError> {
         let from = (position, position);
         let next = next_intact_batch(self.file.as_ref(), from, self.size, self.next_offset, self.reach);
         next.map_err(|e| self.segment.error(e))
     }
 
     /// Skips invalid bytes or a misplaced batch. Returns false if nothing follows.
-    pub fn step_over(&mut self) -> Result<bool, StorageError> {
+    pub(crate) fn step_over(&mut self) -> Result<bool, StorageError> {
         let next = match self.reader.end_of_current() {
             // An intact batch's length can be trusted.
             Some(end) => Some(end),
@@ -92,14 +92,14 @@ impl<'a> Walk<'a> {
     }
 
     /// Returns the leader epoch of the next batch, if there is one.
-    pub fn next_epoch(&mut self) -> Result<Option<i32>, StorageError> {
+    pub(crate) fn next_epoch(&mut self) -> Result<Option<i32>, StorageError> {
         let next = self.reader.peek().map_err(|e| self.segment.error(e))?;
         Ok(next.map(|header| header.partition_leader_epoch))
     }
 
     /// Returns the reason, if any, why the offset of an intact batch is wrong. A corrupt offset either overlaps the
     /// previous batch, or overlaps later batches and leaves a gap into which the batch would fit.
-    pub fn misplaced(&self, found: &BatchPosition) -> Result<Option<String>, StorageError> {
+    pub(crate) fn misplaced(&self, found: &BatchPosition) -> Result<Option<String>, StorageError> {
         let header = &found.header;
         let next_offset = self.next_offset;
         if header.base_offset < next_offset || header.last_offset_delta < 0 {
@@ -141,7 +141,7 @@ impl<'a> Walk<'a> {
 
     /// Rejects a batch after zeros if they may have replaced the leading bytes of its offset. That leaves a
     /// valid CRC, and a gap after the batch that is too large for the offset's remaining bytes.
-    pub fn zeroed_offset(&self, header: &BatchHeader, log_end: Option<i64>) -> Option<String> {
+    pub(crate) fn zeroed_offset(&self, header: &BatchHeader, log_end: Option<i64>) -> Option<String> {
         if !self.follows_zeros {
             return None;
         }

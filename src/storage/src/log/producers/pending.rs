@@ -46,7 +46,7 @@ impl Pending {
     }
 
     /// Keeps the changes of the current append, and begins the next one.
-    pub fn accept(&mut self) {
+    pub(crate) fn accept(&mut self) {
         self.accepted = Lengths {
             producers: self.producers.len(),
             started: self.started.len(),
@@ -56,7 +56,7 @@ impl Pending {
     }
 
     /// Discards the changes of the current append.
-    pub fn roll_back(&mut self) {
+    pub(crate) fn roll_back(&mut self) {
         self.producers.truncate(self.accepted.producers);
         self.started.truncate(self.accepted.started);
         self.verified.truncate(self.accepted.verified);

@@ -24,16 +24,16 @@ impl ProducerStateEntry {
 }
 
 impl ProducerStateManager {
-    pub fn has_snapshot(&self, offset: i64) -> bool {
+    pub(crate) fn has_snapshot(&self, offset: i64) -> bool {
         self.snapshots.contains(&offset)
     }
 
     /// Registers a snapshot file that was written elsewhere.
-    pub fn add_snapshot(&mut self, offset: i64) {
+    pub(crate) fn add_snapshot(&mut self, offset: i64) {
         self.snapshots.insert(offset);
     }
 
-    pub fn remove_snapshots(&mut self, files: &LogFiles, offsets: impl RangeBounds<i64>) -> io::Result<()> {
+    pub(crate) fn remove_snapshots(&mut self, files: &LogFiles, offsets: impl RangeBounds<i64>) -> io::Result<()> {
         while let Some(offset) = self.snapshots.range((offsets.start_bound(), offsets.end_bound())).next().copied() {
             self.snapshots.remove(&offset);
             remove_snapshot(files, offset)?;
@@ -43,25 +43,25 @@ impl ProducerStateManager {
 
     /// Takes the state of another copy of the log, except for what refers to its files. `end` is the base offset and
     /// the size of this copy's last segment.
-    pub fn take_over(&mut self, other: &mut ProducerStateManager, end: Option<(i64, u64)>) {
+    pub(crate) fn take_over(&mut self, other: &mut ProducerStateManager, end: Option<(i64, u64)>) {
         std::mem::swap(self, other);
         std::mem::swap(&mut self.snapshots, &mut other.snapshots);
         self.restored_end = self.restored_end.and(end);
     }
 
     /// Takes the pending verifications from the state that the log had before it was reopened.
-    pub fn take_verifications(&mut self, earlier: &mut ProducerStateManager) {
+    pub(crate) fn take_verifications(&mut self, earlier: &mut ProducerStateManager) {
         self.verifications = std::mem::take(&mut earlier.verifications);
     }
 
     /// Makes the next [`Self::reload`] discard the current state.
-    pub fn invalidate(&mut self) {
+    pub(crate) fn invalidate(&mut self) {
         self.last_map_offset = -1;
     }
 
     /// Takes the newest state between `first_base_offset` and `end_offset`: the present one, or that of a snapshot.
     /// The caller replays the log from [`Self::map_end_offset`].
-    pub fn reload(&mut self, files: &LogFiles, first_base_offset: i64, end_offset: i64) -> io::Result<()> {
+    pub(crate) fn reload(&mut self, files: &LogFiles, first_base_offset: i64, end_offset: i64) -> io::Result<()> {
         let is_usable = (first_base_offset..=end_offset).contains(&self.last_map_offset);
         let lowest = if is_usable { self.last_map_offset + 1 } else { first_base_offset };
         while let Some(offset) = self.snapshots.range(..=end_offset).next_back().copied().filter(|s| *s >= lowest) {
@@ -89,7 +89,7 @@ impl ProducerStateManager {
         Ok(())
     }
 
-    pub fn start_from(&mut self, offset: i64, entries: Vec<ProducerStateEntry>) {
+    pub(crate) fn start_from(&mut self, offset: i64, entries: Vec<ProducerStateEntry>) {
         self.clear();
         for mut entry in entries {
             entry.unread_below = entry.batches.first().map_or(0, BatchMetadata::first_offset);
@@ -101,7 +101,7 @@ impl ProducerStateManager {
 
     /// Forgets the producers that have expired. One that was read from files counts as having written now, unless its
     /// segment is older than the expiration. `modified_ms` returns when the segment of an offset was last written.
-    pub fn set_write_times_and_expire(&mut self, modified_ms: impl Fn(i64) -> i64, now_ms: i64) {
+    pub(crate) fn set_write_times_and_expire(&mut self, modified_ms: impl Fn(i64) -> i64, now_ms: i64) {
         let expired_ms = now_ms.saturating_sub(self.expiration_ms);
         for entry in self.producers.values_mut() {
             if entry.written_ms == UNDATED && modified_ms(entry.last_data_offset()) > expired_ms {
@@ -112,7 +112,7 @@ impl ProducerStateManager {
     }
 
     /// Records that a replay has reached `offset`, where a batch or a segment begins.
-    pub fn replay_reaches(&mut self, offset: i64) {
+    pub(crate) fn replay_reaches(&mut self, offset: i64) {
         if offset > self.last_map_offset {
             self.last_gap_end = offset;
         }
@@ -120,18 +120,18 @@ impl ProducerStateManager {
     }
 
     /// Returns the end of the last offset gap that a replay has passed since the previous call, or 0.
-    pub fn take_last_gap_end(&mut self) -> i64 {
+    pub(crate) fn take_last_gap_end(&mut self) -> i64 {
         std::mem::take(&mut self.last_gap_end)
     }
 
     /// Returns the first offsets and producers of the open transactions that begin within `offsets`.
-    pub fn open_transactions(&self, offsets: Range<i64>) -> Vec<(i64, i64)> {
+    pub(crate) fn open_transactions(&self, offsets: Range<i64>) -> Vec<(i64, i64)> {
         self.ongoing.iter().filter(|(first, _)| offsets.contains(first)).map(|(first, id)| (*first, *id)).collect()
     }
 
     /// Moves the start of an open transaction from `first_offset` to `new_first_offset`. `None` removes the
     /// transaction.
-    pub fn move_transaction(&mut self, first_offset: i64, new_first_offset: Option<i64>) {
+    pub(crate) fn move_transaction(&mut self, first_offset: i64, new_first_offset: Option<i64>) {
         let Some(entry) = self.ongoing.remove(&first_offset).and_then(|id| self.producers.get_mut(&id)) else { return };
         entry.current_txn_first_offset = new_first_offset;
         self.ongoing.extend(new_first_offset.map(|first| (first, entry.producer_id)));
@@ -139,7 +139,7 @@ impl ProducerStateManager {
 
     /// Ends a producer's open transaction, if it has one, for a marker at `offset` that cannot be read. Returns the
     /// transaction and the resulting last stable offset.
-    pub fn end_with_unreadable_marker(
+    pub(crate) fn end_with_unreadable_marker(
         &mut self,
         producer_id: i64,
         offset: i64,
@@ -152,13 +152,13 @@ impl ProducerStateManager {
     }
 
     /// Whether some producer's window can take a batch older than those that it holds.
-    pub fn has_incomplete_window(&self) -> bool {
+    pub(crate) fn has_incomplete_window(&self) -> bool {
         self.producers().any(ProducerStateEntry::is_short)
     }
 
     /// Returns the offset below which to search, if `header` may be a retry of a batch that is missing from its
     /// producer's window.
-    pub fn unread_below(&self, header: &BatchHeader) -> Option<i64> {
+    pub(crate) fn unread_below(&self, header: &BatchHeader) -> Option<i64> {
         let entry = self.producers.get(&header.producer_id)?;
         // Sequences wrap around.
         let distance = entry.batches.first()?.first_seq().wrapping_sub(header.base_sequence) & i32::MAX;
@@ -167,7 +167,7 @@ impl ProducerStateManager {
     }
 
     /// Records that all of a producer's batches from `offset` on have been given to [`Self::add_older`].
-    pub fn note_read_from(&mut self, producer_id: i64, offset: i64) {
+    pub(crate) fn note_read_from(&mut self, producer_id: i64, offset: i64) {
         if let Some(entry) = self.producers.get_mut(&producer_id) {
             entry.unread_below = entry.unread_below.min(offset);
         }
@@ -175,7 +175,7 @@ impl ProducerStateManager {
 
     /// Puts a batch that was read from the log below the batches that its producer's window holds, if it belongs there.
     /// Batches come newest first.
-    pub fn add_older(&mut self, header: &BatchHeader) {
+    pub(crate) fn add_older(&mut self, header: &BatchHeader) {
         let Some(entry) = self.producers.get_mut(&header.producer_id).filter(|_| !header.is_control()) else { return };
         let below = entry.batches.first().is_some_and(|b| header.last_offset() < b.first_offset());
         if below && entry.is_short() && entry.producer_epoch == header.producer_epoch {
@@ -191,7 +191,7 @@ impl ProducerStateManager {
     }
 
     /// Returns the batch of its producer's window that `header` repeats.
-    pub fn find_duplicate(&self, header: &BatchHeader) -> Option<BatchMetadata> {
+    pub(crate) fn find_duplicate(&self, header: &BatchHeader) -> Option<BatchMetadata> {
         self.producers.get(&header.producer_id)?.find_duplicate(header)
     }
 }

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 impl ProducerStateManager {
     /// Keeps the snapshots at segment starts and the newest one above them (`removeStraySnapshots`).
     /// Precondition: `base_offsets` is sorted.
-    pub fn remove_stray_snapshots(&mut self, files: &LogFiles, base_offsets: &[i64]) -> io::Result<()> {
+    pub(crate) fn remove_stray_snapshots(&mut self, files: &LogFiles, base_offsets: &[i64]) -> io::Result<()> {
         let strays: Vec<i64> =
             self.snapshots.iter().copied().filter(|s| base_offsets.binary_search(s).is_err()).collect();
         let max_base = base_offsets.last().copied();
@@ -28,7 +28,7 @@ impl ProducerStateManager {
 
     /// Writes a snapshot of the state at [`Self::map_end_offset`], unless there is one. Not synced; returns the file's
     /// name. On a full disk it is skipped, and the next startup has more to replay.
-    pub fn take_snapshot(&mut self, files: &LogFiles) -> io::Result<Option<String>> {
+    pub(crate) fn take_snapshot(&mut self, files: &LogFiles) -> io::Result<Option<String>> {
         let offset = self.last_map_offset;
         let is_redundant = self.producers.is_empty() && self.snapshots.is_empty() && offset <= self.start_offset;
         if offset == 0 || is_redundant || self.has_snapshot(offset) {
@@ -58,7 +58,7 @@ impl ProducerStateManager {
     }
 
     /// Marks the snapshot at `offset` for deletion; returns the file to remove later.
-    pub fn mark_snapshot_deleted(&mut self, files: &LogFiles, offset: i64) -> io::Result<Option<PathBuf>> {
+    pub(crate) fn mark_snapshot_deleted(&mut self, files: &LogFiles, offset: i64) -> io::Result<Option<PathBuf>> {
         if !self.snapshots.remove(&offset) {
             return Ok(None);
         }

@@ -14,17 +14,17 @@ pub(super) struct Window {
 }
 
 impl Window {
-    pub const EMPTY: Window = Window { slots: [UNUSED; NUM_BATCHES_TO_RETAIN], first: NUM_BATCHES_TO_RETAIN };
+    pub(super) const EMPTY: Window = Window { slots: [UNUSED; NUM_BATCHES_TO_RETAIN], first: NUM_BATCHES_TO_RETAIN };
 
     /// Adds the newest batch. A full window drops its oldest one.
-    pub fn push(&mut self, batch: BatchMetadata) {
+    pub(super) fn push(&mut self, batch: BatchMetadata) {
         let [_, a, b, c, d] = self.slots;
         self.slots = [a, b, c, d, batch];
         self.first = self.first.saturating_sub(1);
     }
 
     /// Adds a batch before the oldest one, unless the window is full.
-    pub fn push_older(&mut self, batch: BatchMetadata) {
+    pub(crate) fn push_older(&mut self, batch: BatchMetadata) {
         if self.first > 0 {
             self.first -= 1;
             self.slots[self.first] = batch;

@@ -56,7 +56,7 @@ pub(in crate::log) struct LastBatches<'a> {
 impl LastBatches<'_> {
     /// Restores the producers' last batches, if the segments that begin below `offset` may have some. The caller is
     /// about to delete or compact those segments. This reads the disk at most once for each opening or truncation.
-    pub fn restore_below(&mut self, offset: i64) -> Result<(), StorageError> {
+    pub(crate) fn restore_below(&mut self, offset: i64) -> Result<(), StorageError> {
         let Some((last_base, last_size)) = self.producers.restored_end else { return Ok(()) };
         let restored = self.segments.iter().rev().skip_while(|s| s.base_offset > last_base);
         let restored =
@@ -74,7 +74,7 @@ impl LastBatches<'_> {
     }
 
     /// Returns the batch that `retry` repeats, if it is one of its producer's last five and had not been restored yet.
-    pub fn find_retried(&mut self, retry: &BatchHeader) -> Result<Option<BatchMetadata>, AppendError> {
+    pub(crate) fn find_retried(&mut self, retry: &BatchHeader) -> Result<Option<BatchMetadata>, AppendError> {
         self.look_back(retry, RETRY_BYTES).map_err(|error| match error {
             ReadError::Storage(error) => AppendError::Storage(error),
             other => AppendError::Corrupt(other.to_string()),
@@ -86,7 +86,7 @@ impl LastBatches<'_> {
     }
 
     /// Restores older batches of `retry`'s producer back to `retry`, reading about `budget` bytes at most.
-    pub fn look_back(&mut self, retry: &BatchHeader, mut budget: u64) -> Result<(), ReadError> {
+    pub(crate) fn look_back(&mut self, retry: &BatchHeader, mut budget: u64) -> Result<(), ReadError> {
         let id = retry.producer_id;
         while let Some(below) = self.producers.unread_below(retry).filter(|_| budget > 0) {
             let before = self.segments.partition_point(|s| s.base_offset < below);

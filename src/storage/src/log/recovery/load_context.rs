@@ -72,29 +72,29 @@ pub(in crate::log) struct LoadContext<'a> {
 impl LoadContext<'_> {
     /// Whether a gap that the manifest does not record is a sign of corruption, and a leader can send the batch after
     /// it again.
-    pub fn has_no_gaps(&self) -> bool {
+    pub(crate) fn has_no_gaps(&self) -> bool {
         self.params.is_replicated && !self.config.compact
     }
 
     /// Whether the data at `next_offset` had been synced.
-    pub fn was_flushed(&self, next_offset: i64) -> bool {
+    pub(crate) fn was_flushed(&self, next_offset: i64) -> bool {
         self.params.clean_shutdown || (self.knows_recovery_point() && next_offset < self.params.recovery_point)
     }
 
     /// Whether other replicas have `offset`, and readers may have seen it.
-    pub fn was_committed(&self, offset: i64) -> bool {
+    pub(crate) fn was_committed(&self, offset: i64) -> bool {
         self.params.is_replicated && offset < self.params.high_watermark
     }
 
     /// Whether the recovery point is meaningful. It is not if it equals the log start offset or lies below it: its
     /// checkpoint may be lost, and deleting records raises it without a flush.
-    pub fn knows_recovery_point(&self) -> bool {
+    pub(crate) fn knows_recovery_point(&self) -> bool {
         self.params.recovery_point > self.params.log_start_offset
     }
 
     /// Returns the index of the first segment that may be unflushed. After an unclean shutdown, it holds the recovery
     /// point.
-    pub fn first_unflushed(&self, segments: &[Arc<Segment>]) -> usize {
+    pub(crate) fn first_unflushed(&self, segments: &[Arc<Segment>]) -> usize {
         if self.params.clean_shutdown {
             return segments.len();
         }
@@ -102,15 +102,15 @@ impl LoadContext<'_> {
     }
 
     /// Whether the log tracks lost offsets. The quorum does that for the metadata log.
-    pub fn tracks_losses(&self) -> bool {
+    pub(crate) fn tracks_losses(&self) -> bool {
         self.params.topic_id != Some(METADATA_TOPIC_ID)
     }
 
-    pub fn io(&self, name: &str, source: io::Error) -> LogError {
+    pub(crate) fn io(&self, name: &str, source: io::Error) -> LogError {
         LogError::Storage(self.files.error(name, source))
     }
 
-    pub fn remove(&self, name: &str) -> Result<(), LogError> {
+    pub(crate) fn remove(&self, name: &str) -> Result<(), LogError> {
         remove_if_exists(self.files.storage.as_ref(), &self.files.path(name)).map_err(|e| self.io(name, e))
     }
 }

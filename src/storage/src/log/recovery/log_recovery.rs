@@ -34,13 +34,13 @@ pub(super) struct Recovery<'a> {
 }
 
 impl<'a> Recovery<'a> {
-    pub fn new(context: &'a LoadContext<'a>) -> Recovery<'a> {
+    pub(super) fn new(context: &'a LoadContext<'a>) -> Recovery<'a> {
         Recovery { context, recovered: None, removed: Vec::new(), has_removed_segments: false, unsynced: Vec::new() }
     }
 
     /// Recovers the segments whose indexes are missing or invalid, and after an unclean shutdown all segments from the
     /// recovery point on. `producers` keeps the state that was replayed for them.
-    pub fn recover(
+    pub(super) fn recover(
         &mut self,
         segments: &mut Vec<Arc<Segment>>,
         epochs: &mut EpochCache,
@@ -139,7 +139,7 @@ impl<'a> Recovery<'a> {
     }
 
     /// Takes a segment out of the log, and keeps its records in an `aside-*` file.
-    pub fn set_aside(&mut self, segment: &Segment) -> Result<(), LogError> {
+    pub(super) fn set_aside(&mut self, segment: &Segment) -> Result<(), LogError> {
         if segment.size() > 0 {
             rename_aside(&self.context.files, segment.base_offset)?;
         }
@@ -161,7 +161,7 @@ impl<'a> Recovery<'a> {
 
     /// Returns the log end offset. If the last segment ends with corruption that must not be truncated, its offsets
     /// stay assigned, and a new segment is started for appends.
-    pub fn end_of(
+    pub(super) fn end_of(
         &mut self,
         last: &Segment,
         segments: &mut Vec<Arc<Segment>>,

@@ -25,19 +25,19 @@ pub(in crate::log) struct Scratch {
 }
 
 impl Scratch {
-    pub fn create(files: &Arc<LogFiles>, id: u64, purpose: &str) -> Result<(Scratch, Arc<dyn File>), StorageError> {
+    pub(crate) fn create(files: &Arc<LogFiles>, id: u64, purpose: &str) -> Result<(Scratch, Arc<dyn File>), StorageError> {
         let name = format!("repair-{id:x}-{purpose}{DELETED_SUFFIX}");
         let file = files.open(&name, OpenMode::Create).map_err(|e| files.error(&name, e))?;
         Ok((Scratch { files: Arc::clone(files), name, size: 0 }, file))
     }
 
-    pub fn append(&mut self, file: &dyn File, bytes: &[u8]) -> Result<(), StorageError> {
+    pub(crate) fn append(&mut self, file: &dyn File, bytes: &[u8]) -> Result<(), StorageError> {
         file.write_all_at(bytes, self.size).map_err(|e| self.error(e))?;
         self.size += bytes.len() as u64;
         Ok(())
     }
 
-    pub fn error(&self, source: io::Error) -> StorageError {
+    pub(crate) fn error(&self, source: io::Error) -> StorageError {
         self.files.error(&self.name, source)
     }
 }
@@ -74,7 +74,7 @@ pub(in crate::log) struct NewSegments {
 }
 
 impl NewSegments {
-    pub fn new(files: &Arc<LogFiles>, id: u64, segment_bytes: u32, base_offset: i64) -> NewSegments {
+    pub(crate) fn new(files: &Arc<LogFiles>, id: u64, segment_bytes: u32, base_offset: i64) -> NewSegments {
         NewSegments {
             files: Arc::clone(files),
             id,
@@ -90,7 +90,7 @@ impl NewSegments {
 
     /// Begins a batch, whose bytes the caller must then [write](Self::write). If `lost` offsets precede it, it starts a
     /// new segment. Other gaps stay within a segment.
-    pub fn begin_batch(&mut self, header: &BatchHeader, lost: &LostOffsets) -> Result<(), StorageError> {
+    pub(crate) fn begin_batch(&mut self, header: &BatchHeader, lost: &LostOffsets) -> Result<(), StorageError> {
         if self.list.is_empty() {
             self.next_offset = self.next_offset.min(header.base_offset);
             self.begin_segment(self.next_offset)?;
@@ -109,14 +109,14 @@ impl NewSegments {
         Ok(())
     }
 
-    pub fn write(&mut self, piece: &[u8]) -> Result<(), StorageError> {
+    pub(crate) fn write(&mut self, piece: &[u8]) -> Result<(), StorageError> {
         let Some((_, pending)) = &mut self.open else { return Ok(()) };
         pending.extend_from_slice(piece);
         if pending.len() >= WRITE_BYTES { self.write_pending() } else { Ok(()) }
     }
 
     /// Writes what is buffered, and syncs all segments.
-    pub fn sync(&mut self) -> Result<(), StorageError> {
+    pub(crate) fn sync(&mut self) -> Result<(), StorageError> {
         self.write_pending()?;
         self.open = None;
         self.sync_all_but(0)?;
@@ -135,7 +135,7 @@ impl NewSegments {
 
     /// Writes what is buffered and frees the buffer, unless it is small. Any number of repairs may be waiting for their
     /// next response.
-    pub fn release_buffer(&mut self) -> Result<(), StorageError> {
+    pub(crate) fn release_buffer(&mut self) -> Result<(), StorageError> {
         if self.open.as_ref().is_some_and(|(_, pending)| pending.capacity() > IDLE_BYTES_MAX) {
             self.write_pending()?;
             self.open.iter_mut().for_each(|(_, pending)| *pending = Vec::new());
@@ -143,7 +143,7 @@ impl NewSegments {
         Ok(())
     }
 
-    pub fn begin_segment(&mut self, base_offset: i64) -> Result<(), StorageError> {
+    pub(crate) fn begin_segment(&mut self, base_offset: i64) -> Result<(), StorageError> {
         self.write_pending()?;
         self.sync_all_but(UNSYNCED_MAX - 1)?;
         let (scratch, file) = Scratch::create(&self.files, self.id, &base_offset.to_string())?;

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 impl Segment {
     /// Syncs all files of a segment that is not in the log yet. After an error it must be discarded.
-    pub fn sync(&self) -> Result<(), StorageError> {
+    pub(crate) fn sync(&self) -> Result<(), StorageError> {
         self.log_file().and_then(|file| file.sync()).map_err(|e| self.error(e))?;
         let files = self.with_indexes(|indexes, files| {
             Ok([
@@ -29,7 +29,7 @@ impl Segment {
     }
 
     /// Syncs the files of a closed segment, and closes them. Files that have been deleted meanwhile are skipped.
-    pub fn sync_and_close(&self) -> io::Result<()> {
+    pub(crate) fn sync_and_close(&self) -> io::Result<()> {
         let hold = self.hold();
         let openers: [&dyn Fn() -> _; 4] = [
             &|| self.log_file().map(Some),
@@ -50,7 +50,7 @@ impl Segment {
     }
 
     /// Syncs one of the segment's files. A failure is final.
-    pub fn sync_file(&self, file: &dyn File) -> io::Result<()> {
+    pub(crate) fn sync_file(&self, file: &dyn File) -> io::Result<()> {
         let running = self.syncing.read();
         self.files.sync(file)?;
         drop(running);
@@ -60,21 +60,21 @@ impl Segment {
     }
 
     /// Makes `file` the open log file of the active segment, whose slot may have been closed while it was written to.
-    pub fn restore_log_file(&self, file: Arc<dyn File>) {
+    pub(crate) fn restore_log_file(&self, file: Arc<dyn File>) {
         lock(&self.log).open.set(file, &self.files.cache);
     }
 
     /// Keeps the pinned files open until [`Self::sync_and_close`].
-    pub fn begin_hold(&self, hold: Hold) {
+    pub(crate) fn begin_hold(&self, hold: Hold) {
         lock(&self.log).hold = Some(Arc::new(hold));
     }
 
-    pub fn hold(&self) -> Option<Arc<Hold>> {
+    pub(crate) fn hold(&self) -> Option<Arc<Hold>> {
         lock(&self.log).hold.clone()
     }
 
     /// Closes the files, if `hold` is still current. A truncation may have made the segment active again.
-    pub fn end_hold(&self, hold: Option<Arc<Hold>>) {
+    pub(crate) fn end_hold(&self, hold: Option<Arc<Hold>>) {
         let Some(hold) = hold else { return };
         let log = &mut *lock(&self.log);
         if log.hold.take_if(|current| Arc::ptr_eq(current, &hold)).is_some() {
@@ -86,26 +86,26 @@ impl Segment {
     }
 
     /// Exempts the files from eviction, for as long as the segment is written to.
-    pub fn pin_files(&self) {
+    pub(crate) fn pin_files(&self) {
         lock(&self.log).hold = None;
         self.for_each_slot(FileSlot::pin);
     }
 
-    pub fn unpin_files(&self) {
+    pub(crate) fn unpin_files(&self) {
         self.for_each_slot(|slot| slot.unpin(&self.files.cache));
     }
 
     /// Stops keeping files open, so that their deletion frees the disk space even if a snapshot has this segment.
-    pub fn retire(&self) {
+    pub(crate) fn retire(&self) {
         lock(&self.log).hold = None;
         self.for_each_slot(|slot| *slot = FileSlot::Retired);
     }
 
-    pub fn is_retired(&self) -> bool {
+    pub(crate) fn is_retired(&self) -> bool {
         lock(&self.log).open.is_retired()
     }
 
-    pub fn close_cached_files(&self) {
+    pub(crate) fn close_cached_files(&self) {
         self.for_each_slot(FileSlot::close_unless_pinned);
     }
 
@@ -115,7 +115,7 @@ impl Segment {
         [&mut indexes.offset.file, &mut indexes.time.file, &mut indexes.txn.file].into_iter().for_each(change);
     }
 
-    pub fn close_log_file(&self) {
+    pub(crate) fn close_log_file(&self) {
         let mut log = lock(&self.log);
         if log.hold.is_none() {
             log.open.close();
@@ -123,7 +123,7 @@ impl Segment {
     }
 
     /// Closes every file that is open, unless the segment waits for its flush. Pending index entries stay in memory.
-    pub fn close_files(&self) {
+    pub(crate) fn close_files(&self) {
         if self.hold().is_some() {
             return;
         }

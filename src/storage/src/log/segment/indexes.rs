@@ -33,7 +33,7 @@ pub(crate) struct Indexes {
 }
 
 impl Indexes {
-    pub fn new(base_offset: i64, found: SegmentFiles) -> Indexes {
+    pub(crate) fn new(base_offset: i64, found: SegmentFiles) -> Indexes {
         Indexes {
             offset: IndexFile::new(file_name(base_offset, INDEX_SUFFIX), found.index_len),
             time: IndexFile::new(file_name(base_offset, TIME_INDEX_SUFFIX), found.time_index_len),
@@ -84,7 +84,7 @@ impl Indexes {
     }
 
     /// Reads the last entries. After that [`Self::observe`] and [`Self::add`] need no file.
-    pub fn load_last(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<()> {
+    pub(crate) fn load_last(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<()> {
         self.load_max_timestamp(files, base_offset)?;
         self.load_last_time(files, base_offset)?;
         self.load_last_offset(files, base_offset)?;
@@ -92,7 +92,7 @@ impl Indexes {
     }
 
     /// Updates the largest timestamp with that of a batch.
-    pub fn observe(&mut self, files: &LogFiles, base_offset: i64, header: &BatchHeader) -> io::Result<()> {
+    pub(crate) fn observe(&mut self, files: &LogFiles, base_offset: i64, header: &BatchHeader) -> io::Result<()> {
         if header.max_timestamp > self.load_max_timestamp(files, base_offset)?.timestamp {
             self.max_timestamp =
                 Some(TimestampOffset { timestamp: header.max_timestamp, offset: header.last_offset() });
@@ -101,7 +101,7 @@ impl Indexes {
     }
 
     /// Adds an entry for the batch that ends at `last_offset` and starts at `position`, to both indexes.
-    pub fn add(&mut self, files: &LogFiles, base_offset: i64, last_offset: i64, position: u64) -> io::Result<()> {
+    pub(crate) fn add(&mut self, files: &LogFiles, base_offset: i64, last_offset: i64, position: u64) -> io::Result<()> {
         let (Ok(relative_offset), Ok(position)) = (i32::try_from(last_offset - base_offset), i32::try_from(position))
         else {
             return Ok(());
@@ -123,7 +123,7 @@ impl Indexes {
     }
 
     /// Adds the largest timestamp to the time index if it has increased (`TimeIndex.maybeAppend`).
-    pub fn add_time(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<bool> {
+    pub(crate) fn add_time(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<bool> {
         let max = self.load_max_timestamp(files, base_offset)?;
         let last = self.load_last_time(files, base_offset)?;
         if max.timestamp <= last.timestamp {
@@ -136,7 +136,7 @@ impl Indexes {
 
     /// Finishes the indexes at a roll or a clean close: indexes the largest timestamp, and trims the files
     /// (`onBecomeInactiveSegment`).
-    pub fn seal(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<()> {
+    pub(crate) fn seal(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<()> {
         self.is_rebuilding = false;
         self.add_time(files, base_offset)?;
         // Write the offset index last. As long as it is missing, startup rebuilds all three indexes.
@@ -147,7 +147,7 @@ impl Indexes {
 
     /// As [`Self::seal`]. On a full disk the entries stay in memory, and the next startup finds no files and rebuilds
     /// them.
-    pub fn seal_unless_disk_full(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<()> {
+    pub(crate) fn seal_unless_disk_full(&mut self, files: &LogFiles, base_offset: i64) -> io::Result<()> {
         match self.seal(files, base_offset) {
             Err(error) if matches!(Failure::of(&error), Failure::Space) => {
                 let offsets = self.offset.all(files)?;
@@ -160,7 +160,7 @@ impl Indexes {
     }
 
     /// Forgets all offsets and times, to rebuild them.
-    pub fn reset(&mut self, files: &LogFiles) -> io::Result<()> {
+    pub(crate) fn reset(&mut self, files: &LogFiles) -> io::Result<()> {
         self.max_timestamp = None;
         self.last_offset = None;
         self.last_time = None;
@@ -170,7 +170,7 @@ impl Indexes {
     }
 
     /// Drops entries at or above `offset` (`truncateTo` of the three indexes). The caller sets the largest timestamp.
-    pub fn truncate_to(&mut self, files: &LogFiles, base_offset: i64, offset: i64) -> io::Result<()> {
+    pub(crate) fn truncate_to(&mut self, files: &LogFiles, base_offset: i64, offset: i64) -> io::Result<()> {
         let keep = self
             .offset
             .partition_point(files, |e| base_offset + i64::from(OffsetEntry::decode(e).relative_offset) < offset)?;

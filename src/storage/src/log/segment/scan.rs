@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 impl Segment {
     /// Walks batch headers from `start`, which must be the start of a batch, within the first `limit` bytes.
-    pub fn scan(&self, start: u64, limit: u64) -> Result<HeaderScan<'_>, ReadError> {
+    pub(crate) fn scan(&self, start: u64, limit: u64) -> Result<HeaderScan<'_>, ReadError> {
         let file = self.log_file().map_err(|e| self.error(e))?;
         Ok(HeaderScan {
             segment: self,
@@ -45,7 +45,7 @@ pub(crate) const SCAN_BYTES: usize = 4096;
 impl HeaderScan<'_> {
     /// Returns the next batch, or `None` at the limit. After [`ReadError::Corrupt`], the next call continues after the
     /// corrupt range.
-    pub fn next(&mut self) -> Result<Option<BatchPosition>, ReadError> {
+    pub(crate) fn next(&mut self) -> Result<Option<BatchPosition>, ReadError> {
         if self.position >= self.limit {
             return Ok(None);
         }
@@ -80,7 +80,7 @@ impl HeaderScan<'_> {
     }
 
     /// As [`Self::next`], but skips corrupt ranges.
-    pub fn next_intact(&mut self) -> Result<Option<BatchPosition>, ReadError> {
+    pub(crate) fn next_intact(&mut self) -> Result<Option<BatchPosition>, ReadError> {
         loop {
             match self.next() {
                 Err(ReadError::Corrupt { .. }) => {}
@@ -91,7 +91,7 @@ impl HeaderScan<'_> {
 
     /// As [`Self::next`], but also returns the batch's bytes if it may be a transaction marker. A marker with a wrong
     /// CRC is reported as corrupt.
-    pub fn next_with_marker(&mut self) -> Result<Option<(BatchHeader, Vec<u8>)>, ReadError> {
+    pub(crate) fn next_with_marker(&mut self) -> Result<Option<(BatchHeader, Vec<u8>)>, ReadError> {
         let Some(BatchPosition { header, position }) = self.next()? else { return Ok(None) };
         if !may_be_marker(&header) {
             return Ok(Some((header, Vec::new())));
@@ -108,7 +108,7 @@ impl HeaderScan<'_> {
     }
 
     /// As [`Self::next_with_marker`], but a batch that starts at or after `end` is reported as corrupt.
-    pub fn next_below(&mut self, end: i64) -> Result<Option<(BatchHeader, Vec<u8>)>, ReadError> {
+    pub(crate) fn next_below(&mut self, end: i64) -> Result<Option<(BatchHeader, Vec<u8>)>, ReadError> {
         let expected = self.next_offset;
         match self.next_with_marker()? {
             Some((header, _)) if header.base_offset >= end => {

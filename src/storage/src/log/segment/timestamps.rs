@@ -13,12 +13,12 @@ use std::sync::atomic::Ordering;
 impl Segment {
     /// Returns the largest timestamp and its offset; timestamp -1 when there is none
     /// (`readMaxTimestampAndOffsetSoFar`).
-    pub fn max_timestamp(&self) -> Result<TimestampOffset, StorageError> {
+    pub(crate) fn max_timestamp(&self) -> Result<TimestampOffset, StorageError> {
         self.with_indexes(|ix, files| ix.load_max_timestamp(files, self.base_offset))
     }
 
     /// Recomputes the largest timestamp after a truncation. Its batch may lie after the last index entry.
-    pub fn recompute_max_timestamp(&self) -> Result<(), ReadError> {
+    pub(crate) fn recompute_max_timestamp(&self) -> Result<(), ReadError> {
         let max = self.max_timestamp()?;
         let start = if max.timestamp < 0 { 0 } else { self.position_of(max.offset, self.size())?.unwrap_or(0) };
         self.is_time_confirmed.store(false, Ordering::Release);
@@ -41,7 +41,7 @@ impl Segment {
 
     /// Makes sure that no batch is newer than the time index says: the index has no checksum, and retention deletes by
     /// it. This usually reads one batch, the one that the last entry names, and only once.
-    pub fn confirm_max_timestamp(&self) -> Result<(), StorageError> {
+    pub(crate) fn confirm_max_timestamp(&self) -> Result<(), StorageError> {
         if self.is_time_confirmed.load(Ordering::Acquire) {
             return Ok(());
         }
@@ -64,13 +64,13 @@ impl Segment {
 
     /// Whether the newest record is more than `age_ms` old. Before returning true, it verifies the time index against
     /// the batches, so that a corrupt index cannot cause a deletion.
-    pub fn is_older_than(&self, age_ms: i64, wall_ms: i64) -> Result<bool, StorageError> {
+    pub(crate) fn is_older_than(&self, age_ms: i64, wall_ms: i64) -> Result<bool, StorageError> {
         let is_old = || Ok(wall_ms.saturating_sub(self.ages_from_ms()?) > age_ms);
         Ok(is_old()? && self.confirm_max_timestamp().and_then(|()| is_old())?)
     }
 
     /// Returns the largest record timestamp, else when the file was last written.
-    pub fn largest_timestamp(&self) -> Result<i64, StorageError> {
+    pub(crate) fn largest_timestamp(&self) -> Result<i64, StorageError> {
         let max = self.max_timestamp()?.timestamp;
         Ok(if max >= 0 { max } else { self.modified_ms.load(Ordering::Relaxed) })
     }
@@ -79,14 +79,14 @@ impl Segment {
     /// timestamp. If the node's clock was set ahead of the system clock at the last append, the timestamp is advanced
     /// by that amount, but not beyond the time of the append. Otherwise records that a client stamped with the system
     /// time would be old on arrival.
-    pub fn ages_from_ms(&self) -> Result<i64, StorageError> {
+    pub(crate) fn ages_from_ms(&self) -> Result<i64, StorageError> {
         let largest = self.largest_timestamp()?;
         let written = self.written();
         Ok(largest.saturating_add(written.ahead_ms).min(largest.max(written.wall_ms)))
     }
 
     /// Returns where to start looking for records at or after `timestamp`.
-    pub fn position_for_timestamp(&self, timestamp: i64, starting_offset: i64) -> Result<u64, StorageError> {
+    pub(crate) fn position_for_timestamp(&self, timestamp: i64, starting_offset: i64) -> Result<u64, StorageError> {
         let before = |e: &[u8; 12]| TimeEntry::decode(e).timestamp <= timestamp;
         let find = || -> io::Result<Option<u64>> {
             let search = lock(&self.indexes).time.search(&self.files, before)?;

@@ -64,7 +64,7 @@ enum Doubt {
 }
 
 impl VerifiedDir {
-    pub fn open(storage: &Arc<dyn Storage>, path: &Path, id: Uuid) -> io::Result<VerifiedDir> {
+    pub(super) fn open(storage: &Arc<dyn Storage>, path: &Path, id: Uuid) -> io::Result<VerifiedDir> {
         let held = match storage.open_dir(path) {
             Ok(storage) => {
                 let (first_id, meta) = (storage.identity(Path::new("."))?.id, KnownMeta::open(&*storage)?);
@@ -87,32 +87,32 @@ impl VerifiedDir {
         }
     }
 
-    pub fn path(&self) -> &Path {
+    pub(super) fn path(&self) -> &Path {
         &self.path
     }
 
     /// The storage that takes the paths of [`VerifiedDir::locate`].
-    pub fn storage(&self) -> &dyn Storage {
+    pub(super) fn storage(&self) -> &dyn Storage {
         self.held.as_ref().map_or(&*self.by_path, |held| &*held.storage)
     }
 
-    pub fn locate(&self, inside: &Path) -> PathBuf {
+    pub(super) fn locate(&self, inside: &Path) -> PathBuf {
         let root = if self.held.is_some() { Path::new(".") } else { &self.path };
         if inside.as_os_str().is_empty() { root.to_owned() } else { root.join(inside) }
     }
 
     /// Returns the name of a path from [`VerifiedDir::locate`], if it lies directly in this directory.
-    pub fn entry_name<'a>(&self, located: &'a Path) -> Option<&'a str> {
+    pub(crate) fn entry_name<'a>(&self, located: &'a Path) -> Option<&'a str> {
         located.file_name()?.to_str().filter(|name| self.locate(Path::new(name)) == located)
     }
 
     /// Rejects all further changes.
-    pub fn lose(&self, reason: String) {
+    pub(super) fn lose(&self, reason: String) {
         let _ = self.lost.set(reason);
     }
 
     /// Fails if the directory is lost. The error has no kind, so it counts as a failure of the device.
-    pub fn verify(&self) -> io::Result<()> {
+    pub(super) fn verify(&self) -> io::Result<()> {
         if self.lost.get().is_none()
             && let Err(Doubt::Lost(reason)) = self.check()
         {
@@ -157,7 +157,7 @@ impl VerifiedDir {
     }
 
     /// Notes the directory of a file that was opened for writing, if that is a partition's.
-    pub fn remember_parent(&self, file: &Path) {
+    pub(crate) fn remember_parent(&self, file: &Path) {
         let Some((held, parent)) = self.held.as_ref().zip(file.parent()) else { return };
         if parent.parent() == Some(Path::new("."))
             && !held.partitions.lock().contains_key(parent)
@@ -168,7 +168,7 @@ impl VerifiedDir {
     }
 
     /// Notes that the node itself is about to change what `path` leads to.
-    pub fn forget(&self, path: &Path) {
+    pub(super) fn forget(&self, path: &Path) {
         if let Some(held) = &self.held {
             held.partitions.lock().remove(path);
         }

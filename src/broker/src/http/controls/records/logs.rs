@@ -18,7 +18,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 /// The backoff while a leader moves or does not respond.
-pub const RETRY_PAUSE: Duration = Duration::from_millis(10);
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(10);
 const SETTLE_PAUSE: Duration = Duration::from_millis(2);
 /// This is well below the time after which a broker counts as unresponsive.
 const FETCH_WAIT_MS: i32 = 2000;
@@ -28,7 +28,7 @@ const FETCHED_BYTES_PER_PARTITION: usize = 128;
 const READ_COMMITTED: i8 = 1;
 
 #[derive(Clone, Copy, Debug)]
-pub struct Bounds {
+pub(super) struct Bounds {
     pub start: i64,
     /// The last stable offset.
     pub stable: i64,
@@ -36,7 +36,7 @@ pub struct Bounds {
 }
 
 /// Returns the bounds of each partition whose leader responds.
-pub async fn bounds(node: &Arc<Node>, topic: &TopicImage) -> BTreeMap<i32, Bounds> {
+pub(super) async fn bounds(node: &Arc<Node>, topic: &TopicImage) -> BTreeMap<i32, Bounds> {
     let at = |spec| offsets::of_partitions(node, partitions_of(topic), spec);
     let (starts, stable, ends) = tokio::join!(at(OffsetSpec::Start), at(OffsetSpec::Stable), at(OffsetSpec::LogEnd));
     let all = ends.into_iter().filter_map(|(partition, log_end)| {
@@ -47,7 +47,7 @@ pub async fn bounds(node: &Arc<Node>, topic: &TopicImage) -> BTreeMap<i32, Bound
 
 /// Waits until every acknowledged write is readable. A commit returns before its markers are written, and `acks=1`
 /// before the followers have the records. A transaction that is still open is not waited for.
-pub async fn settle(node: &Arc<Node>, topic: &TopicImage) {
+pub(crate) async fn settle(node: &Arc<Node>, topic: &TopicImage) {
     let mut unstable = bounds(node, topic).await;
     unstable.retain(|_, it| it.stable < it.log_end);
     if unstable.is_empty() {
@@ -68,13 +68,13 @@ pub async fn settle(node: &Arc<Node>, topic: &TopicImage) {
 }
 
 /// Returns the sorted ids of the transactions in these states.
-pub async fn transactions_in(node: &Arc<Node>, states: &[&str]) -> Vec<TransactionalId> {
+pub(crate) async fn transactions_in(node: &Arc<Node>, states: &[&str]) -> Vec<TransactionalId> {
     let states = states.iter().map(|state| text(state)).collect();
     transaction_ids(node, ListTransactionsRequest::default().with_state_filters(states)).await.0
 }
 
 /// Waits until the metadata of the topic `name` differs from `known`, which is `None` if it did not exist.
-pub async fn metadata_changes(node: &Node, name: &str, known: Option<&Arc<TopicImage>>) {
+pub(crate) async fn metadata_changes(node: &Node, name: &str, known: Option<&Arc<TopicImage>>) {
     let is_changed = || node.metadata.image().topic(name).map(Arc::as_ptr) != known.map(Arc::as_ptr);
     let mut applied = node.metadata.subscribe();
     if applied.wait_for(|_| is_changed()).await.is_err() {
@@ -84,7 +84,7 @@ pub async fn metadata_changes(node: &Node, name: &str, known: Option<&Arc<TopicI
 }
 
 /// Waits until a partition may have a committed batch at its offset. Each leader holds one fetch meanwhile.
-pub async fn records_arrive(node: &Arc<Node>, topic: &TopicImage, offsets: &BTreeMap<i32, i64>) {
+pub(crate) async fn records_arrive(node: &Arc<Node>, topic: &TopicImage, offsets: &BTreeMap<i32, i64>) {
     let mut by_leader = BTreeMap::<i32, Vec<FetchPartition>>::new();
     for (index, offset) in offsets {
         let partition = FetchPartition::default().with_partition(*index).with_fetch_offset(*offset);

@@ -55,7 +55,7 @@ enum Round {
 }
 
 /// Returns the body of the response.
-pub async fn read(
+pub(super) async fn read(
     node: &Arc<Node>,
     user: &User,
     waits: &Semaphore,

@@ -22,7 +22,7 @@ const HEADERS_MAX: usize = 100;
 const EXPANDED_KEY_BYTES_MAX: usize = 128 << 10;
 
 #[derive(Debug)]
-pub struct Query {
+pub(crate) struct Query {
     pub topic: String,
     pub since: Start,
     /// Zero asks for the records that are there.
@@ -36,7 +36,7 @@ pub struct Query {
 }
 
 impl Query {
-    pub fn parse(body: Value) -> HttpResult<Query> {
+    pub(crate) fn parse(body: Value) -> HttpResult<Query> {
         let fields = Fields::parse(body, &FIELDS)?;
         let headers = new_record::headers(&fields)?;
         if headers.len() > HEADERS_MAX {
@@ -57,7 +57,7 @@ impl Query {
     }
 
     /// Makes the key also select what `/control/produce` would now write for it. Fails if the registry is unavailable.
-    pub async fn encode_key(&mut self, node: &Arc<Node>) -> HttpResult<()> {
+    pub(crate) async fn encode_key(&mut self, node: &Arc<Node>) -> HttpResult<()> {
         let Some((fields, plain)) = &self.plain_key else { return Ok(()) };
         let schema = serializer::find(node, &self.topic, "key", &Fields::parse(json!({}), &[])?).await?;
         let Some(schema) = schema.filter(|it| Some(it.id) != self.key_schema_id) else { return Ok(()) };

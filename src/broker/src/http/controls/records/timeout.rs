@@ -26,7 +26,7 @@ const TRANSACTIONS_MAX: usize = 1000;
 
 /// What a wait has seen so far.
 #[derive(Debug, Default)]
-pub struct Progress {
+pub(super) struct Progress {
     pub found: usize,
     skipped: Skipped,
     /// Why the last round could not read everything.
@@ -34,7 +34,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    pub fn add(&mut self, found: usize, skipped: &Skipped) {
+    pub(super) fn add(&mut self, found: usize, skipped: &Skipped) {
         self.found += found;
         self.skipped.aborted += skipped.aborted;
         self.skipped.unmatched += skipped.unmatched;
@@ -42,7 +42,7 @@ impl Progress {
     }
 }
 
-pub async fn explain(node: &Arc<Node>, user: &User, mut query: Query, progress: &Progress) -> String {
+pub(crate) async fn explain(node: &Arc<Node>, user: &User, mut query: Query, progress: &Progress) -> String {
     let Progress { found, skipped, obstacle } = progress;
     let expected = if query.count == 0 { "to read all records".to_owned() } else { records(query.count) };
     let mut lines = vec![format!(

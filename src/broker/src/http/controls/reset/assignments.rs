@@ -11,7 +11,7 @@ use ottla_server::node::Node;
 use std::sync::Arc;
 
 #[derive(Debug)]
-pub struct Member {
+pub(super) struct Member {
     pub id: String,
     pub client_id: String,
     pub partitions: Vec<Partition>,
@@ -19,7 +19,7 @@ pub struct Member {
 
 /// Returns the group's members, or none if the coordinator does not respond. Members of a streams group are listed
 /// without partitions, because Kafka Streams starts at the earliest offset.
-pub async fn members(node: &Arc<Node>, group: &Group) -> Vec<Member> {
+pub(super) async fn members(node: &Arc<Node>, group: &Group) -> Vec<Member> {
     fn member<'a>(id: &str, client_id: &str, topics: impl Iterator<Item = (&'a str, &'a [i32])>) -> Member {
         let partitions = topics.flat_map(|(name, all)| all.iter().map(move |index| (Arc::from(name), *index)));
         Member { id: id.to_owned(), client_id: client_id.to_owned(), partitions: partitions.collect() }

@@ -23,7 +23,7 @@ const ROUNDS_MAX: usize = 10;
 /// leadership, and would keep the state of share partitions.
 const LEADER_EPOCH_STEP: i32 = 2;
 
-pub async fn delete_all(nodes: &mut Nodes) -> HttpResult<()> {
+pub(crate) async fn delete_all(nodes: &mut Nodes) -> HttpResult<()> {
     nodes.all(Step::Reset(ResetStep::NoteCoordinators)).await?;
     let deleted = delete_topics(&nodes.node).await?;
     nodes.catch_up().await?;
@@ -73,7 +73,7 @@ fn note_of(topic: &TopicImage, id: Option<Uuid>) -> Note {
 }
 
 /// Saves the transactional ids and schemas that this node coordinates. A corrupt log must not prevent a reset.
-pub async fn note_coordinators_locally(node: &Arc<Node>) -> HttpResult<()> {
+pub(crate) async fn note_coordinators_locally(node: &Arc<Node>) -> HttpResult<()> {
     let mut notes = retry(|| node.transactions.notes()).await.unwrap_or_else(|error| {
         tracing::warn!(
             "Cannot read the transactional ids for this reset: {}. The reset continues, but running transactional \

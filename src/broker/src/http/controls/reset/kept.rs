@@ -13,7 +13,7 @@ use ottla_server::node::Node;
 use std::sync::Arc;
 
 #[derive(Debug, Default)]
-pub struct KeptTopics {
+pub(crate) struct KeptTopics {
     topics: Vec<CreatableTopic>,
     /// The topic, index and end offset of each partition that has had records.
     ends: Vec<(String, i32, i64)>,
@@ -22,7 +22,7 @@ pub struct KeptTopics {
 impl KeptTopics {
     /// Reads the topics that `snapshot` does not bring back. `_schemas` is the registry's state, and is not kept.
     /// Neither is a topic for which the seed names offsets, because the seed recreates it with those.
-    pub async fn read(node: &Arc<Node>, snapshot: Option<&Snapshot>) -> KeptTopics {
+    pub(crate) async fn read(node: &Arc<Node>, snapshot: Option<&Snapshot>) -> KeptTopics {
         let image = node.metadata.image_full();
         let seed = node.testing.seeding.kept();
         let declared = seed.as_ref().map_or(&[][..], |seed| &seed.declared.topics);
@@ -42,7 +42,7 @@ impl KeptTopics {
         KeptTopics { topics, ends: ends.collect() }
     }
 
-    pub async fn create(self, nodes: &mut Nodes) -> HttpResult<()> {
+    pub(crate) async fn create(self, nodes: &mut Nodes) -> HttpResult<()> {
         if self.topics.is_empty() {
             return Ok(());
         }
@@ -53,7 +53,7 @@ impl KeptTopics {
 
 /// Returns the request that recreates `topic` on its current brokers. A partition whose replicas are all down gets a
 /// live broker, because the controller would otherwise reject the topic.
-pub fn with_same_leaders(topic: &TopicImage, image: &MetadataImage) -> CreatableTopic {
+pub(crate) fn with_same_leaders(topic: &TopicImage, image: &MetadataImage) -> CreatableTopic {
     let leaders = topic.partitions.iter().map(|(index, it)| ((topic.name.to_string(), *index), it.leader));
     let mut creatable = snapshots::creatable(topic, image, &leaders.collect());
     let active = Vec::from_iter(image.brokers().filter(|broker| broker.is_active()).map(|broker| broker.id));
@@ -66,7 +66,7 @@ pub fn with_same_leaders(topic: &TopicImage, image: &MetadataImage) -> Creatable
 }
 
 /// Sets the log start offsets of the empty partitions that this node leads.
-pub async fn start_locally(node: &Node, offsets: Vec<(String, i32, i64)>) -> HttpResult<()> {
+pub(crate) async fn start_locally(node: &Node, offsets: Vec<(String, i32, i64)>) -> HttpResult<()> {
     let mut led = Vec::new();
     for (topic, index, offset) in offsets {
         led.extend(node.find_replica(&topic, index).ok().filter(|it| it.is_leader()).map(|it| (it, offset)));

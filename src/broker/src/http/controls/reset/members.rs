@@ -61,7 +61,7 @@ impl RunningGroup {
 }
 
 #[derive(Debug, Default)]
-pub struct RunningGroups {
+pub(crate) struct RunningGroups {
     groups: Vec<RunningGroup>,
     /// The offsets topic with its current leaders. Finding a new coordinator would cost a member a heartbeat interval.
     offsets_topic: Option<CreatableTopic>,
@@ -71,7 +71,7 @@ pub struct RunningGroups {
 impl RunningGroups {
     /// Finds the running groups, and pauses fetches if there are any. Precondition: `Step::Hold` is blocking client
     /// requests.
-    pub async fn pause(nodes: &mut Nodes) -> HttpResult<RunningGroups> {
+    pub(crate) async fn pause(nodes: &mut Nodes) -> HttpResult<RunningGroups> {
         let node = Arc::clone(&nodes.node);
         let image = node.metadata.image_full();
         let Some(offsets_topic) = image.topic(CONSUMER_OFFSETS_TOPIC) else { return Ok(RunningGroups::default()) };
@@ -106,7 +106,7 @@ impl RunningGroups {
         Ok(RunningGroups { groups, offsets_topic, before: image })
     }
 
-    pub async fn create_coordinators(&self, nodes: &mut Nodes) -> HttpResult<()> {
+    pub(crate) async fn create_coordinators(&self, nodes: &mut Nodes) -> HttpResult<()> {
         match &self.offsets_topic {
             Some(topic) => snapshots::create_topics(nodes, std::slice::from_ref(topic)).await,
             None => Ok(()),
@@ -115,7 +115,7 @@ impl RunningGroups {
 
     /// Commits the start of each empty partition in which a group has no offset. A missing topic will start at 0.
     /// The groups that have to look up offsets then wait for all their members.
-    pub async fn commit_starts(&mut self, nodes: &mut Nodes) -> HttpResult<()> {
+    pub(crate) async fn commit_starts(&mut self, nodes: &mut Nodes) -> HttpResult<()> {
         if self.groups.is_empty() {
             return Ok(());
         }
@@ -154,7 +154,7 @@ impl RunningGroups {
 
     /// Waits until the members have their new positions, and then resumes fetches. Precondition: `Step::Release` has
     /// unblocked client requests.
-    pub async fn wait(mut self, nodes: &mut Nodes) -> HttpResult<()> {
+    pub(crate) async fn wait(mut self, nodes: &mut Nodes) -> HttpResult<()> {
         if self.groups.is_empty() {
             return Ok(());
         }
@@ -294,7 +294,7 @@ struct GroupState {
 }
 
 /// Makes groups wait for their members. The wait also ends by itself, in case the node that runs the reset has died.
-pub fn expect_locally(node: &Arc<Node>, state: &Controls, counts: BTreeMap<String, usize>) {
+pub(crate) fn expect_locally(node: &Arc<Node>, state: &Controls, counts: BTreeMap<String, usize>) {
     node.groups.expected_members().set(counts);
     let node = Arc::clone(node);
     state.consumers.tasks.lock().spawn(boxed(async move {

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-pub async fn set_locally(
+pub(crate) async fn set_locally(
     node: &Arc<Node>,
     state: &Controls,
     group: String,

@@ -19,7 +19,7 @@ use std::sync::Arc;
 const CHUNK_BYTES: u32 = 1 << 20;
 
 #[derive(Debug)]
-pub struct NodeCopy {
+pub(crate) struct NodeCopy {
     pub generation: Generation,
     pub image: Arc<MetadataImage>,
     pub logs: Vec<LogCopy>,
@@ -28,7 +28,7 @@ pub struct NodeCopy {
 }
 
 #[derive(Debug)]
-pub struct LogCopy {
+pub(crate) struct LogCopy {
     pub topic: Arc<str>,
     pub index: i32,
     pub offsets: Range<i64>,
@@ -37,12 +37,12 @@ pub struct LogCopy {
 }
 
 impl NodeCopy {
-    pub fn partitions(&self) -> impl Iterator<Item = (&str, i32)> {
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = (&str, i32)> {
         self.logs.iter().map(|log| (&*log.topic, log.index))
     }
 
     /// Copies the logs that this node leads and the groups that it coordinates, once their writes have settled.
-    pub async fn read(node: &Arc<Node>, generation: Generation, bytes_max: u64) -> HttpResult<NodeCopy> {
+    pub(crate) async fn read(node: &Arc<Node>, generation: Generation, bytes_max: u64) -> HttpResult<NodeCopy> {
         let image = node.metadata.image_full();
         let mut led = node.replicas.all();
         led.retain(|replica| replica.is_leader() && !is_internal_topic(&replica.topic));
@@ -80,7 +80,7 @@ impl NodeCopy {
     }
 
     /// Writes the copy back. The topics must exist and be empty.
-    pub async fn restore(self: Arc<Self>, node: &Arc<Node>) -> HttpResult<()> {
+    pub(crate) async fn restore(self: Arc<Self>, node: &Arc<Node>) -> HttpResult<()> {
         let copy = Arc::clone(&self);
         let writer = Arc::clone(node);
         let writing = move || copy.logs.iter().map(|log| log.write(&writer)).collect::<HttpResult<Vec<_>>>();

@@ -23,7 +23,7 @@ const PARTITION_BYTES: usize = 100;
 const OFFSETS_PER_REQUEST: usize = 100;
 
 #[derive(Debug)]
-pub struct GroupCopy {
+pub(crate) struct GroupCopy {
     pub name: String,
     pub committed: Vec<Position>,
     /// The full share state. The coordinator's start offset is not enough, because later records may already be
@@ -33,7 +33,7 @@ pub struct GroupCopy {
 
 impl GroupCopy {
     /// Copies the groups that this node coordinates and that have offsets.
-    pub async fn read_all(node: &Arc<Node>) -> HttpResult<Vec<GroupCopy>> {
+    pub(crate) async fn read_all(node: &Arc<Node>) -> HttpResult<Vec<GroupCopy>> {
         let read = || async {
             let (groups, is_complete) = offsets::groups(node, vec![node.id]).await;
             is_complete?;
@@ -55,14 +55,14 @@ impl GroupCopy {
         retry(read).await.map_err(|error| rejected("the groups cannot be read", &ApiError::bare(error)))
     }
 
-    pub fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         let extra = self.committed.iter().map(|it| it.metadata.len());
         let extra = extra.chain(self.shared.iter().map(|(_, state)| size_of_val(&state.batches[..])));
         extra.map(|bytes| (PARTITION_BYTES + bytes) as u64).sum()
     }
 
     /// Sets the offsets with the requests that Kafka's tools use for a group without members.
-    pub async fn restore(&self, node: &Arc<Node>) -> HttpResult<()> {
+    pub(crate) async fn restore(&self, node: &Arc<Node>) -> HttpResult<()> {
         let what = format!("the offsets of the group {:?} cannot be restored", self.name);
         let failed = |error| rejected(&what, &ApiError::bare(error));
         for chunk in self.committed.chunks(OFFSETS_PER_REQUEST) {

@@ -26,7 +26,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub use store::LocalSnapshots;
+pub(super) use store::LocalSnapshots;
 
 const SNAPSHOTS_MAX: usize = 100;
 /// The memory limit for all snapshots on one node.
@@ -35,7 +35,7 @@ const RESTORE: &str = "restoring a snapshot";
 /// The controller writes at most 10,000 records per request: one for each topic, partition and setting.
 const RECORDS_PER_REQUEST: usize = 5000;
 
-pub async fn run_locally(node: &Arc<Node>, local: &Mutex<LocalSnapshots>, step: SnapshotStep) -> HttpResult {
+pub(crate) async fn run_locally(node: &Arc<Node>, local: &Mutex<LocalSnapshots>, step: SnapshotStep) -> HttpResult {
     store::load(node, local).await?;
     let named = |name: &str| local.lock().named.get(name).cloned();
     match step {
@@ -87,7 +87,7 @@ impl Part {
     }
 }
 
-pub fn topics(image: &MetadataImage) -> impl Iterator<Item = &Arc<TopicImage>> {
+pub(super) fn topics(image: &MetadataImage) -> impl Iterator<Item = &Arc<TopicImage>> {
     image.topics().filter(|topic| !is_internal_topic(&topic.name) && &*topic.name != REMOTE_LOG_METADATA_TOPIC)
 }
 
@@ -95,7 +95,7 @@ fn missing(name: &str) -> Rejection {
     Rejection::missing(format!("there is no snapshot {name:?}; GET /control/snapshots lists them"))
 }
 
-pub async fn create(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Value) -> HttpResult {
+pub(super) async fn create(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, body: Value) -> HttpResult {
     const WHAT: &str = "a snapshot";
     let name = Fields::parse(body, &["name"])?.required_name("name")?.to_owned();
     store::check_name(&name)?;
@@ -189,25 +189,25 @@ fn check_parts(nodes: &Nodes, parts: &Parts) -> Result<(), PartsError> {
     Ok(())
 }
 
-pub async fn list(nodes: &mut Nodes) -> HttpResult {
+pub(super) async fn list(nodes: &mut Nodes) -> HttpResult {
     Ok(json!({ "snapshots": Vec::from_iter(describe_all(nodes).await?.into_values()) }))
 }
 
-pub async fn remove(nodes: &mut Nodes, name: &str) -> HttpResult {
+pub(super) async fn remove(nodes: &mut Nodes, name: &str) -> HttpResult {
     let responses = nodes.all(Step::Snapshot(SnapshotStep::Remove { name: name.to_owned() })).await?;
     if responses.iter().any(|(_, was_there)| *was_there == true) { Ok(json!({})) } else { Err(missing(name)) }
 }
 
 /// A snapshot of which every node has its part.
 #[derive(Debug)]
-pub struct Snapshot {
+pub(super) struct Snapshot {
     pub name: String,
     pub image: Arc<MetadataImage>,
     topics: Vec<CreatableTopic>,
 }
 
 /// Checks that the snapshot can be restored. A reset calls this before it deletes anything.
-pub async fn find(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, name: &str) -> HttpResult<Snapshot> {
+pub(super) async fn find(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, name: &str) -> HttpResult<Snapshot> {
     if let Some(why) = describe_all(nodes).await?.get(name).and_then(|it| it["error"].as_str()) {
         return Err(Rejection::conflict(why));
     }
@@ -233,7 +233,7 @@ pub async fn find(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, name: &str) 
 
 /// Builds the request that recreates `topic`. The node in `holders` becomes a partition's first replica, and thus its
 /// leader.
-pub fn creatable(topic: &TopicImage, image: &MetadataImage, holders: &BTreeMap<(String, i32), i32>) -> CreatableTopic {
+pub(crate) fn creatable(topic: &TopicImage, image: &MetadataImage, holders: &BTreeMap<(String, i32), i32>) -> CreatableTopic {
     // A reassigning partition has extra replicas, but a new topic needs the same number in every partition.
     let count = topic.partitions.values().map(|it| it.replicas.len() - it.adding_replicas.len()).min().unwrap_or(1);
     let assignments = topic.partitions.iter().map(|(index, state)| {
@@ -249,7 +249,7 @@ pub fn creatable(topic: &TopicImage, image: &MetadataImage, holders: &BTreeMap<(
 }
 
 /// Recreates and fills the snapshot's topics. The cluster must have no topics.
-pub async fn restore(nodes: &mut Nodes, snapshot: &Snapshot) -> HttpResult<()> {
+pub(crate) async fn restore(nodes: &mut Nodes, snapshot: &Snapshot) -> HttpResult<()> {
     create_topics(nodes, &snapshot.topics).await?;
     nodes.all(Step::Snapshot(SnapshotStep::Fill { name: snapshot.name.clone() })).await?;
     nodes.all(Step::ForgetProducers).await?;
@@ -258,7 +258,7 @@ pub async fn restore(nodes: &mut Nodes, snapshot: &Snapshot) -> HttpResult<()> {
 }
 
 /// Creates the topics, and waits until every node has them.
-pub async fn create_topics(nodes: &mut Nodes, topics: &[CreatableTopic]) -> HttpResult<()> {
+pub(crate) async fn create_topics(nodes: &mut Nodes, topics: &[CreatableTopic]) -> HttpResult<()> {
     let rules = nodes.node.config.topic_defaults.rules();
     let mut left = topics.iter().peekable();
     while left.peek().is_some() {

@@ -31,7 +31,7 @@ const STAGED_NAME: &str = "ottla-snapshot.staged";
 const CAPITAL_MARK: char = '+';
 
 #[derive(Debug, Default)]
-pub struct LocalSnapshots {
+pub(crate) struct LocalSnapshots {
     pub(super) named: BTreeMap<String, Arc<NodeCopy>>,
     /// The snapshots whose files cannot be read, each with a sentence that says why.
     pub(super) unreadable: BTreeMap<String, String>,
@@ -40,7 +40,7 @@ pub struct LocalSnapshots {
     loaded: Arc<OnceCell<()>>,
 }
 
-pub fn check_name(name: &str) -> HttpResult<()> {
+pub(crate) fn check_name(name: &str) -> HttpResult<()> {
     let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
     // Clients would resolve `.` and `..` in the path of a DELETE.
     if !is_plain || name.len() > NAME_LENGTH_MAX || name.trim_matches('.').is_empty() {
@@ -72,7 +72,7 @@ async fn on_disk<T: Send + 'static>(
 }
 
 /// Loads the existing snapshot files on the first call.
-pub async fn load(node: &Arc<Node>, local: &Mutex<LocalSnapshots>) -> HttpResult<()> {
+pub(super) async fn load(node: &Arc<Node>, local: &Mutex<LocalSnapshots>) -> HttpResult<()> {
     let loading = || async {
         let parts = on_disk(node, "the snapshots cannot be read", read_all).await?;
         let mut local = local.lock();
@@ -89,13 +89,13 @@ pub async fn load(node: &Arc<Node>, local: &Mutex<LocalSnapshots>) -> HttpResult
 }
 
 /// Writes the staged copy to a temporary file.
-pub async fn write_staged(node: &Arc<Node>, local: &Mutex<LocalSnapshots>) -> HttpResult<()> {
+pub(crate) async fn write_staged(node: &Arc<Node>, local: &Mutex<LocalSnapshots>) -> HttpResult<()> {
     let copy = local.lock().staged.clone().ok_or_else(interrupted)?;
     on_disk(node, "the snapshot cannot be written", move |node| write(node, &copy)).await
 }
 
 /// Names the staged copy, or drops it if there is no name.
-pub async fn keep(node: &Arc<Node>, local: &Mutex<LocalSnapshots>, name: Option<String>) -> HttpResult<()> {
+pub(super) async fn keep(node: &Arc<Node>, local: &Mutex<LocalSnapshots>, name: Option<String>) -> HttpResult<()> {
     let copy = local.lock().staged.take();
     let staged = state_file::path(node, STAGED_NAME);
     let Some(name) = name else {
@@ -116,7 +116,7 @@ fn interrupted() -> Rejection {
 }
 
 /// Returns whether this node had a part of the snapshot.
-pub async fn remove(node: &Arc<Node>, local: &Mutex<LocalSnapshots>, name: &str) -> HttpResult<bool> {
+pub(super) async fn remove(node: &Arc<Node>, local: &Mutex<LocalSnapshots>, name: &str) -> HttpResult<bool> {
     let Ok(path) = path_of(node, name) else { return Ok(false) };
     on_disk(node, "the snapshot cannot be removed", move |node| remove_file(node, &path)).await?;
     let mut local = local.lock();

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 /// Returns the changes that the user may make to a topic, group or subject. This only selects the buttons to show. The
 /// request handlers enforce the permissions.
-pub fn permissions(Writer { node, user }: &Writer<'_>, body: Value) -> HttpResult {
+pub(super) fn permissions(Writer { node, user }: &Writer<'_>, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &["topic", "group", "subject"])?;
     let mut all = Vec::new();
     if let Some(name) = fields.name("topic")? {
@@ -42,7 +42,7 @@ pub fn permissions(Writer { node, user }: &Writer<'_>, body: Value) -> HttpResul
 }
 
 /// Returns every topic setting with its default and Kafka's documentation, and the overrides of `topic`.
-pub fn settings(Writer { node, user }: &Writer<'_>, body: Value) -> HttpResult {
+pub(super) fn settings(Writer { node, user }: &Writer<'_>, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &["topic"])?;
     let topic = fields.name("topic")?;
     if let Some(name) = topic {

@@ -48,7 +48,7 @@ fn parse_target(fields: &Fields) -> HttpResult<Target> {
 
 /// Computes new offsets as `kafka-consumer-groups --reset-offsets` does: they stay within the log, and a time after the
 /// last record is the end. Without `topic` it takes the topics for which the group has offsets.
-pub async fn preview(writer: &Writer<'_>, body: Value) -> HttpResult {
+pub(super) async fn preview(writer: &Writer<'_>, body: Value) -> HttpResult {
     let Writer { node, user } = writer;
     let fields = Fields::parse(body, &["group", "topic", "partition", "to", "at"])?;
     let target = parse_target(&fields)?;
@@ -109,7 +109,7 @@ pub async fn preview(writer: &Writer<'_>, body: Value) -> HttpResult {
 type Offsets = Vec<(Arc<TopicImage>, Vec<(i32, i64)>)>;
 
 /// Commits the previewed offsets. The field `topics` is `[{topic, id, offsets: [[partition, offset], …]}, …]`.
-pub async fn reset(writer: &Writer<'_>, body: Value) -> HttpResult {
+pub(super) async fn reset(writer: &Writer<'_>, body: Value) -> HttpResult {
     fn pairs(all: &Value) -> Option<Vec<(i32, i64)>> {
         let pair = |it: &Value| Some((it[0].as_i64()?.try_into().ok()?, it[1].as_i64().filter(|offset| *offset >= 0)?));
         all.as_array()?.iter().map(pair).collect()
@@ -174,7 +174,7 @@ async fn alter_share_offsets(writer: &Writer<'_>, group: &Group, all: &Offsets) 
     Ok(response.responses.iter().flat_map(|topic| &topic.partitions).map(|it| it.error_code).collect())
 }
 
-pub async fn delete(writer: &Writer<'_>, body: Value) -> HttpResult {
+pub(super) async fn delete(writer: &Writer<'_>, body: Value) -> HttpResult {
     const WHAT: &str = "The group was not deleted";
     let group = find(writer.node, writer.user, &Fields::parse(body, &["group"])?).await?;
     let request = DeleteGroupsRequest { groups_names: vec![text(&group.name)] };

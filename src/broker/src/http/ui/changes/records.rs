@@ -11,7 +11,7 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_registry::parsed::Parsed;
 use serde_json::{Value, json};
 
-pub async fn produce(writer: &Writer<'_>, body: Value, lease: &mut Lease<'_>) -> HttpResult {
+pub(super) async fn produce(writer: &Writer<'_>, body: Value, lease: &mut Lease<'_>) -> HttpResult {
     const WHAT: &str = "The record was not acknowledged";
     let fields = Fields::parse(body, &new_record::FIELDS)?;
     let name = fields.required_name("topic")?;
@@ -33,7 +33,7 @@ pub async fn produce(writer: &Writer<'_>, body: Value, lease: &mut Lease<'_>) ->
 /// Describes the schema that the field `schema` selects for a key or value, with an example record.
 ///
 /// `like` holds the first bytes of an existing record in Base64, and selects that record's Protobuf message type.
-pub async fn serializer(writer: &Writer<'_>, body: Value, lease: &mut Lease<'_>) -> HttpResult {
+pub(crate) async fn serializer(writer: &Writer<'_>, body: Value, lease: &mut Lease<'_>) -> HttpResult {
     let fields = Fields::parse(body, &["topic", "field", "schema", "like"])?;
     let topic = fields.required_name("topic")?;
     writer.user.authorize(Operation::Write, Resource::Topic(topic))?;

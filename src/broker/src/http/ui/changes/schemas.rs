@@ -6,13 +6,13 @@ use crate::http::{Fields, HttpResult, Rejection};
 use serde_json::{Value, json};
 
 /// Returns the reasons why the subject's compatibility level would reject the schema.
-pub async fn check(writer: &Writer<'_>, body: Value) -> HttpResult {
+pub(super) async fn check(writer: &Writer<'_>, body: Value) -> HttpResult {
     let (subject, schema) = parse(body)?;
     let target = format!("/compatibility/subjects/{}/versions?verbose=true", escaped(&subject));
     Ok(json!({ "reasons": writer.call_registry(target, &schema).await?["messages"] }))
 }
 
-pub async fn register(writer: &Writer<'_>, body: Value) -> HttpResult {
+pub(super) async fn register(writer: &Writer<'_>, body: Value) -> HttpResult {
     let (subject, schema) = parse(body)?;
     let registered = writer.call_registry(format!("/subjects/{}/versions", escaped(&subject)), &schema).await?;
     writer.log(&format!("register schema {} under the subject {subject}", registered["id"]));

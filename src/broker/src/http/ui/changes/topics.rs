@@ -28,7 +28,7 @@ const HIGH_WATERMARK: i64 = -1;
 const ONLY_COMPACTED: &str = "Kafka deletes no records of a topic that is only compacted. Produce tombstones, delete the \
     topic, or set cleanup.policy=compact,delete first, which lets retention delete old records too.";
 
-pub async fn create(writer: &Writer<'_>, body: Value) -> HttpResult {
+pub(super) async fn create(writer: &Writer<'_>, body: Value) -> HttpResult {
     const WHAT: &str = "The topic was not created";
     let fields = Fields::parse(body, &["topic", "partitions", "replicas", "config"])?;
     let name = fields.required_name("topic")?;
@@ -49,7 +49,7 @@ pub async fn create(writer: &Writer<'_>, body: Value) -> HttpResult {
 }
 
 /// Applies the settings in `config`, and removes those whose value is null.
-pub async fn configure(writer: &Writer<'_>, body: Value) -> HttpResult {
+pub(super) async fn configure(writer: &Writer<'_>, body: Value) -> HttpResult {
     const WHAT: &str = "The configuration was not changed";
     let fields = Fields::parse(body, &["topic", "id", "config"])?;
     let topic = shown(writer, &fields)?;
@@ -72,7 +72,7 @@ pub async fn configure(writer: &Writer<'_>, body: Value) -> HttpResult {
 }
 
 /// Adds partitions to a topic. The field `partitions` is the new total.
-pub async fn add_partitions(writer: &Writer<'_>, body: Value) -> HttpResult {
+pub(super) async fn add_partitions(writer: &Writer<'_>, body: Value) -> HttpResult {
     const WHAT: &str = "No partition was added";
     let fields = Fields::parse(body, &["topic", "id", "partitions"])?;
     let topic = shown(writer, &fields)?;
@@ -87,7 +87,7 @@ pub async fn add_partitions(writer: &Writer<'_>, body: Value) -> HttpResult {
 }
 
 /// Deletes the records of all partitions, or of `partition`. If one leader fails, the others are still asked.
-pub async fn empty(writer: &Writer<'_>, body: Value) -> HttpResult {
+pub(super) async fn empty(writer: &Writer<'_>, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &["topic", "id", "partition"])?;
     let topic = shown(writer, &fields)?;
     let only = fields.index("partition")?;
@@ -150,7 +150,7 @@ async fn delete_records(writer: &Writer<'_>, name: &str, leader: i32, indexes: &
     results.collect()
 }
 
-pub async fn delete(writer: &Writer<'_>, body: Value) -> HttpResult {
+pub(super) async fn delete(writer: &Writer<'_>, body: Value) -> HttpResult {
     const WHAT: &str = "The topic was not deleted";
     let topic = shown(writer, &Fields::parse(body, &["topic", "id"])?)?;
     let by_id = DeleteTopicState::default().with_name(None).with_topic_id(topic.id);

@@ -20,11 +20,11 @@ use serde_json::Value;
 use std::sync::Arc;
 
 /// How long a request may wait for the controller or for followers.
-pub const TIMEOUT_MS: i32 = 10_000;
+pub(super) const TIMEOUT_MS: i32 = 10_000;
 /// The status of a change that has failed, but may have taken effect.
-pub const IN_DOUBT: StatusCode = StatusCode::GATEWAY_TIMEOUT;
+pub(crate) const IN_DOUBT: StatusCode = StatusCode::GATEWAY_TIMEOUT;
 
-pub struct Writer<'a> {
+pub(super) struct Writer<'a> {
     pub node: &'a Arc<Node>,
     pub user: &'a User,
 }
@@ -32,7 +32,7 @@ pub struct Writer<'a> {
 impl<'a> Writer<'a> {
     /// Returns a writer, or fails if the web UI is read-only. Waits while the test controls are blocking client
     /// requests.
-    pub async fn admit(node: &'a Arc<Node>, user: &'a User) -> HttpResult<Writer<'a>> {
+    pub(super) async fn admit(node: &'a Arc<Node>, user: &'a User) -> HttpResult<Writer<'a>> {
         if !node.testing.ui_writes {
             return Err(Rejection::forbidden("the web UI is read-only: changes need --ui-write or --test-controls"));
         }
@@ -43,7 +43,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Sends a request as the user. `what` is the prefix of an error message.
-    pub async fn send<R: Request>(
+    pub(super) async fn send<R: Request>(
         &self,
         what: &str,
         broker: i32,
@@ -54,7 +54,7 @@ impl<'a> Writer<'a> {
         asked.map_err(|error| rejected(what, &error))
     }
 
-    pub async fn call_registry(&self, target: String, body: &Value) -> HttpResult {
+    pub(super) async fn call_registry(&self, target: String, body: &Value) -> HttpResult {
         if !self.node.schemas.is_in_use() {
             return Err(Rejection::conflict("there is no schema registry: it needs --schema-registry"));
         }
@@ -63,7 +63,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Returns the topic that the web UI showed, and rejects a recreated topic of the same name.
-    pub fn topic(&self, name: &str, id: Uuid) -> HttpResult<Arc<TopicImage>> {
+    pub(super) fn topic(&self, name: &str, id: Uuid) -> HttpResult<Arc<TopicImage>> {
         self.user.authorize(Operation::Describe, Resource::Topic(name))?;
         match self.node.metadata.latest().topic(name) {
             Some(topic) if topic.id == id => Ok(Arc::clone(topic)),
@@ -75,26 +75,26 @@ impl<'a> Writer<'a> {
     }
 
     /// Logs a change that has been made, or may have been.
-    pub fn log(&self, change: &str) {
+    pub(super) fn log(&self, change: &str) {
         let caller = self.user.caller();
         let user = caller.principal.to_string();
         tracing::info!("{} at {} has used the web UI to {}", OneLine(&user), caller.address, OneLine(change));
     }
 }
 
-pub fn topic_id(value: &Value) -> Option<Uuid> {
+pub(super) fn topic_id(value: &Value) -> Option<Uuid> {
     uuid_from_text(value.as_str()?)
 }
 
 /// Turns the error code and the message of a response into a result.
-pub fn checked(what: &str, code: i16, message: Option<&StrBytes>) -> HttpResult<()> {
+pub(crate) fn checked(what: &str, code: i16, message: Option<&StrBytes>) -> HttpResult<()> {
     match KafkaError::from_code(code).unwrap_or(KafkaError::UnknownServerError) {
         KafkaError::None => Ok(()),
         error => Err(rejected(what, &ApiError { error, message: message.map(ToString::to_string) })),
     }
 }
 
-pub fn rejected(what: &str, ApiError { error, message }: &ApiError) -> Rejection {
+pub(super) fn rejected(what: &str, ApiError { error, message }: &ApiError) -> Rejection {
     use KafkaError::*;
     let status = match error {
         TopicAuthorizationFailed | GroupAuthorizationFailed | ClusterAuthorizationFailed => StatusCode::FORBIDDEN,
@@ -108,6 +108,6 @@ pub fn rejected(what: &str, ApiError { error, message }: &ApiError) -> Rejection
 }
 
 /// Returns the error for a response that is missing the expected result.
-pub fn missing_result(what: &str) -> Rejection {
+pub(crate) fn missing_result(what: &str) -> Rejection {
     rejected(what, &ApiError::bare(KafkaError::UnknownServerError))
 }

@@ -4,14 +4,14 @@ use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Seq
 use std::fmt;
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum Step {
+pub(super) enum Step {
     Name(String),
     Index(usize),
 }
 
 /// What a path leads to. `true` and `false` are text.
 #[derive(Clone, Copy, Debug)]
-pub enum Leaf<'a> {
+pub(super) enum Leaf<'a> {
     Null,
     Integer(i128),
     Real(f64),
@@ -22,7 +22,7 @@ pub enum Leaf<'a> {
 
 /// Returns whether any value at `path` passes the test, or `None` if the text is not JSON. Without an index, a path
 /// continues into every element of an array. With `descends`, all nested members are tested too.
-pub fn any(text: &str, path: &[Step], descends: bool, test: &dyn Fn(Leaf<'_>) -> bool) -> Option<bool> {
+pub(super) fn any(text: &str, path: &[Step], descends: bool, test: &dyn Fn(Leaf<'_>) -> bool) -> Option<bool> {
     let mut parser = serde_json::Deserializer::from_str(text);
     let is_found = Walk { path, descends, test }.deserialize(&mut parser).ok()?;
     parser.end().ok().map(|()| is_found)

@@ -16,7 +16,7 @@ const EXACT_DIGITS_MAX: usize = 18;
 
 /// A part of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Source {
+pub(super) enum Source {
     Key,
     Value,
     Header(String),
@@ -27,10 +27,10 @@ pub enum Source {
 
 /// The texts of one source, of which any may satisfy a condition. `None` is null. A header may be absent or repeated,
 /// and a Protobuf message has one text for each spelling of its field names.
-pub type Texts<'a> = Vec<Option<Cow<'a, str>>>;
+pub(super) type Texts<'a> = Vec<Option<Cow<'a, str>>>;
 
 #[derive(Debug)]
-pub struct Filter {
+pub(super) struct Filter {
     sources: Vec<Source>,
     root: Expression,
 }
@@ -77,19 +77,19 @@ enum Number {
 }
 
 impl Filter {
-    pub fn parse(text: &str) -> Result<Filter, parse::ParseError> {
+    pub(super) fn parse(text: &str) -> Result<Filter, parse::ParseError> {
         parse::filter(text)
     }
 
     /// Returns whether a record matches. Calls `read` once for each part of the record that the filter names.
-    pub fn matches<'a>(&self, read: impl FnMut(&Source) -> Texts<'a>) -> bool {
+    pub(super) fn matches<'a>(&self, read: impl FnMut(&Source) -> Texts<'a>) -> bool {
         let texts: Vec<_> = self.sources.iter().map(read).collect();
         self.root.holds(&texts)
     }
 }
 
 /// Returns whether the bytes are JSON with escapes, and one of its strings passes the test once these are resolved.
-pub fn has_escaped(bytes: &[u8], test: impl Fn(&str) -> bool) -> bool {
+pub(crate) fn has_escaped(bytes: &[u8], test: impl Fn(&str) -> bool) -> bool {
     let passes = |leaf: Leaf<'_>| matches!(leaf, Leaf::Text(text) if test(text));
     bytes.contains(&b'\\') && str::from_utf8(bytes).is_ok_and(|text| json::any(text, &[], true, &passes) == Some(true))
 }

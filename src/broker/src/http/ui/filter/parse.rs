@@ -15,7 +15,7 @@ const QUOTES: [(char, char); 4] = [('"', '"'), ('\'', '\''), ('“', '”'), ('�
 
 /// Why the text of a filter is rejected.
 #[derive(Debug, thiserror::Error)]
-pub enum ParseError {
+pub(crate) enum ParseError {
     #[error("The filter has more than {DEPTH_MAX} levels of parentheses and not.")]
     TooDeep,
     #[error("The filter ends where {needed} is needed{}.", after_colon(hint))]

@@ -32,7 +32,7 @@ pub(super) struct Score {
 }
 
 impl<'a> Assignment<'a> {
-    pub fn of_replicas(case: &'a Case) -> Assignment<'a> {
+    pub(crate) fn of_replicas(case: &'a Case) -> Assignment<'a> {
         let has_racks = case.brokers.iter().any(|broker| broker.rack.is_some());
         Assignment::new(case, |_, partition| {
             let brokers = || partition.replicas.iter().map(|&id| case.broker(id));
@@ -46,7 +46,7 @@ impl<'a> Assignment<'a> {
         })
     }
 
-    pub fn of_leaders(case: &'a Case, after: &Case) -> Assignment<'a> {
+    pub(crate) fn of_leaders(case: &'a Case, after: &Case) -> Assignment<'a> {
         Assignment::new(case, |index, partition| {
             let leader = partition.replicas[0];
             let list = &after.partitions[index].replicas;
@@ -69,7 +69,7 @@ impl<'a> Assignment<'a> {
         Assignment { case, partitions: partitions.collect() }
     }
 
-    pub fn score(&self, chosen: &[&[i32]]) -> Score {
+    pub(crate) fn score(&self, chosen: &[&[i32]]) -> Score {
         let mut score = Score::default();
         let mut cells = vec![0; self.node_count()];
         for (partition, list) in self.partitions.iter().zip(chosen) {
@@ -115,7 +115,7 @@ impl<'a> Assignment<'a> {
     }
 
     /// Returns the best score, found by trying every layout.
-    pub fn best_score(&self) -> Score {
+    pub(crate) fn best_score(&self) -> Score {
         let lists: Vec<Vec<Vec<i32>>> = self.partitions.iter().map(Constraints::all_lists).collect();
         let layout = |mut number: usize| {
             let digit = |lists: &'_ Vec<Vec<i32>>| {
@@ -129,7 +129,7 @@ impl<'a> Assignment<'a> {
     }
 
     /// Whether Bellman-Ford finds a negative cycle in the graph of all single moves. An optimum has none.
-    pub fn has_better_cycle(&self, chosen: &[&[i32]]) -> bool {
+    pub(crate) fn has_better_cycle(&self, chosen: &[&[i32]]) -> bool {
         let edges = self.edges(chosen);
         let mut distances = vec![0; self.node_count()];
         (0..=distances.len()).all(|_| {

@@ -48,7 +48,7 @@ pub(super) enum Step {
 }
 
 impl Keeps {
-    pub fn new(options: &[impl AsRef<str>]) -> Result<Keeps, MaskError> {
+    pub(super) fn new(options: &[impl AsRef<str>]) -> Result<Keeps, MaskError> {
         let keep = |path: &str| {
             let is_rooted = path == VALUE || path.split('.').next() == Some(KEY) || path.starts_with(HEADER);
             let is_valid = path.strip_prefix(HEADER).map_or(!path.split('.').any(str::is_empty), |it| !it.is_empty());
@@ -59,16 +59,16 @@ impl Keeps {
         Ok(Keeps { options, current: Level::default(), outer: Vec::new(), partial: Vec::new(), path: String::new() })
     }
 
-    pub fn unmatched(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn unmatched(&self) -> impl Iterator<Item = &str> {
         self.options.iter().filter(|it| !it.is_matched).map(|it| it.path.as_str())
     }
 
-    pub fn has_bare_values(&self) -> bool {
+    pub(crate) fn has_bare_values(&self) -> bool {
         self.options.iter().any(|it| it.path == VALUE)
     }
 
     /// Moves to the start of a key, value or header.
-    pub fn start(&mut self, root: Root<'_>) {
+    pub(super) fn start(&mut self, root: Root<'_>) {
         self.current = Level::default();
         self.outer.clear();
         self.partial.clear();
@@ -81,32 +81,32 @@ impl Keeps {
         }
     }
 
-    pub fn is_kept(&self) -> bool {
+    pub(crate) fn is_kept(&self) -> bool {
         self.current.is_kept
     }
 
-    pub fn depth(&self) -> usize {
+    pub(crate) fn depth(&self) -> usize {
         self.outer.len()
     }
 
-    pub fn path(&self) -> &str {
+    pub(super) fn path(&self) -> &str {
         &self.path
     }
 
     /// Returns the current path, if it is kept and no field of it has been entered.
-    pub fn kept_leaf(&self) -> Option<&str> {
+    pub(crate) fn kept_leaf(&self) -> Option<&str> {
         (self.current.is_kept && !self.current.has_fields).then_some(&self.path)
     }
 
     /// Whether an option spells out `name` as a next step. Such a name is no secret, and must stay to be found.
-    pub fn spells(&self, name: &str) -> bool {
+    pub(crate) fn spells(&self, name: &str) -> bool {
         let partial = self.partial[self.current.partial_start..].iter().copied();
         let fresh = (0..self.options.len()).filter(|index| !self.options[*index].is_rooted).map(|index| (index, 0));
         partial.chain(fresh).any(|(index, at)| self.options[index].after(at, name).is_some())
     }
 
     /// Descends into a field that is known by each of `names`.
-    pub fn enter(&mut self, names: &[&str], step: Step) {
+    pub(super) fn enter(&mut self, names: &[&str], step: Step) {
         let (from, to) = (self.current.partial_start, self.partial.len());
         let mut level =
             Level { is_kept: self.current.is_kept, has_fields: false, partial_start: to, path_start: self.path.len() };
@@ -136,7 +136,7 @@ impl Keeps {
         self.current = level;
     }
 
-    pub fn leave(&mut self) {
+    pub(crate) fn leave(&mut self) {
         self.partial.truncate(self.current.partial_start);
         self.path.truncate(self.current.path_start);
         self.current = self.outer.pop().unwrap_or_default();

@@ -25,7 +25,7 @@ pub(super) enum Claim {
 }
 
 impl Keys {
-    pub fn claim(&mut self, topic: &str, original: &[u8], masked: &[u8]) -> Claim {
+    pub(super) fn claim(&mut self, topic: &str, original: &[u8], masked: &[u8]) -> Claim {
         let masked = xxh3_64_with_seed(masked, xxh3_64(topic.as_bytes())).to_le_bytes();
         let original = (xxh3_64(original) as u32).to_le_bytes();
         if let Some(first) = self.0.get(&masked) {

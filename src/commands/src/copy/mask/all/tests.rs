@@ -14,11 +14,11 @@ pub(super) struct Topic {
 }
 
 impl Topic {
-    pub fn new(keeps: &[&str], masks: &[&str]) -> Topic {
+    pub(super) fn new(keeps: &[&str], masks: &[&str]) -> Topic {
         Topic { all: MaskAll::new(keeps).unwrap(), masker: masker(masks) }
     }
 
-    pub fn record(&mut self, parts: [Option<Part<'_>>; 2], headers: &[Header<'_>]) -> Result<Masked, MaskError> {
+    pub(super) fn record(&mut self, parts: [Option<Part<'_>>; 2], headers: &[Header<'_>]) -> Result<Masked, MaskError> {
         self.all.record("t", &mut self.masker, parts, headers)
     }
 

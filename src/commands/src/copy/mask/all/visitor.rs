@@ -59,7 +59,7 @@ pub(super) struct Visitor<'a> {
 }
 
 impl<'a> Visitor<'a> {
-    pub fn new(
+    pub(super) fn new(
         pseudonyms: &'a Pseudonyms,
         recent: &'a mut Recent,
         keeps: &'a mut Keeps,
@@ -70,30 +70,30 @@ impl<'a> Visitor<'a> {
         Visitor { pseudonyms, recent, keeps, masks, tally, vocabulary, embedded, names, replaced, has_removed }
     }
 
-    pub fn use_vocabulary(&mut self, vocabulary: &'a Vocabulary) {
+    pub(crate) fn use_vocabulary(&mut self, vocabulary: &'a Vocabulary) {
         self.vocabulary = Some((vocabulary, vec![vocabulary.symbols(None)]));
     }
 
     /// Returns the masks of `--mask` that have matched, and the values that they have selected.
-    pub fn finish(mut self) -> (BTreeSet<&'a str>, Vec<Replaced>) {
+    pub(super) fn finish(mut self) -> (BTreeSet<&'a str>, Vec<Replaced>) {
         self.count_leaf();
         (self.masks.map(|masks| masks.matched).unwrap_or_default(), self.replaced)
     }
 
     /// Whether nothing at or below the current position is masked.
-    pub fn keeps_all(&self) -> bool {
+    pub(crate) fn keeps_all(&self) -> bool {
         self.keeps.is_kept() && self.masks.is_none()
     }
 
     /// Replaces a value without a schema, which may also be a bare number or literal of JSON.
-    pub fn document(&mut self, value: &[u8]) -> Option<Vec<u8>> {
+    pub(crate) fn document(&mut self, value: &[u8]) -> Option<Vec<u8>> {
         let is_literal = matches!(value.trim_ascii_start().first(), Some(b'-' | b'0'..=b'9' | b't' | b'f' | b'n'));
         let json = if is_literal { self.json(value) } else { self.embedded_json(value) };
         self.tally.formless += u64::from(json.is_none() && !value.is_empty() && self.must_replace(value));
         json.or_else(|| self.entire_value(value))
     }
 
-    pub fn any_bytes(&mut self, value: &[u8]) -> Option<Vec<u8>> {
+    pub(crate) fn any_bytes(&mut self, value: &[u8]) -> Option<Vec<u8>> {
         self.embedded_json(value).or_else(|| self.entire_value(value))
     }
 

@@ -60,7 +60,7 @@ fn split_time(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
 
 impl Window<'_> {
     /// `mask` replaces one big-endian integer.
-    pub fn masked(&self, mut mask: impl FnMut(&[u8]) -> Vec<u8>) -> Vec<u8> {
+    pub(crate) fn masked(&self, mut mask: impl FnMut(&[u8]) -> Vec<u8>) -> Vec<u8> {
         match *self {
             Window::Time { start, sequence: [] } => mask(start),
             Window::Time { start, sequence } => [mask(start), mask(sequence)].concat(),

@@ -11,7 +11,7 @@ use ottla_record::generated::group::{CoordinatorRecordKey as Key, CoordinatorRec
 use ottla_seed_runner::find_bugs;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bug {
+pub(super) enum Bug {
     /// Any heartbeat is treated as confirming that the member has revoked its partitions.
     HandedOutBeforeRevoked,
     /// Partitions pending revocation are not loaded.
@@ -48,7 +48,7 @@ const ALL: [(Bug, &str, u64); 10] = [
     (Bug::UnloadedGroupKept, "memory is left", 0),
 ];
 
-pub fn plant_in_record(bug: Option<Bug>, mut record: CoordinatorRecord) -> Option<CoordinatorRecord> {
+pub(crate) fn plant_in_record(bug: Option<Bug>, mut record: CoordinatorRecord) -> Option<CoordinatorRecord> {
     match (bug, &record.key, &mut record.value) {
         (Some(Bug::PatternTombstoneForgotten), Key::ConsumerGroupRegularExpression(_), None) => return None,
         (Some(Bug::RevocationsNotLoaded), _, Some((Value::ConsumerGroupCurrentMemberAssignment(value), _))) => {
@@ -60,7 +60,7 @@ pub fn plant_in_record(bug: Option<Bug>, mut record: CoordinatorRecord) -> Optio
 }
 
 impl World {
-    pub fn plant_in_request(&mut self, request: &mut GroupRequest) {
+    pub(crate) fn plant_in_request(&mut self, request: &mut GroupRequest) {
         let (Some(bug), Some(group)) = (self.bug, self.group()) else { return };
         let current = |member_id: &str| group.members.get(member_id).map(|member| &member.current);
         match (bug, request) {

@@ -9,14 +9,14 @@ use ottla_base::errors::KafkaError;
 use std::collections::BTreeMap;
 
 impl World {
-    pub fn check(&mut self) {
+    pub(super) fn check(&mut self) {
         self.check_owners();
         if self.rng.one_in(60) {
             self.check_replay();
         }
     }
 
-    pub fn check_owners(&self) {
+    pub(crate) fn check_owners(&self) {
         let Some(group) = self.group() else { return };
         let mut holders = BTreeMap::new();
         for member in group.members.values() {
@@ -35,7 +35,7 @@ impl World {
     }
 
     /// Checks a replay of the complete log, or of a log with a compacted prefix.
-    pub fn check_replay(&mut self) {
+    pub(crate) fn check_replay(&mut self) {
         let compacted_to = if self.rng.one_in(4) { 0 } else { self.batch_end(0, self.f.log.len()) };
         let replayed = self.load(compacted_to, None);
         let (live, logged) = (self.group(), replayed.state().consumer_group(G));
@@ -49,7 +49,7 @@ impl World {
         assert!(exists != [true, false], "the log has lost a classic group, compacted to {compacted_to}");
     }
 
-    pub fn check_response(&mut self, token: RequestToken, response: &GroupResponse) {
+    pub(crate) fn check_response(&mut self, token: RequestToken, response: &GroupResponse) {
         assert!(self.in_flight.remove(&token), "a request is answered twice: {response:?}");
         let Some(is_stale) = self.is_stale.remove(&token) else { return };
         let error = match response {
@@ -71,7 +71,7 @@ impl World {
         }
     }
 
-    pub fn check_healed(&mut self) {
+    pub(crate) fn check_healed(&mut self) {
         let alive: Vec<_> = self.clients.iter().filter(|client| client.lives).collect();
         assert!(self.member_count() == alive.len(), "{} members are not those who live", self.member_count());
         let (mut wanted, mut used) = (Vec::new(), Vec::new());
@@ -104,7 +104,7 @@ impl World {
         self.seen.extend(has_pattern.then_some("healed with a pattern"));
     }
 
-    pub fn check_nothing_is_left(&mut self) {
+    pub(crate) fn check_nothing_is_left(&mut self) {
         for second in 0.. {
             if self.member_count() == 0 {
                 break;

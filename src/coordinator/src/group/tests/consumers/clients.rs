@@ -23,7 +23,7 @@ use std::sync::Arc;
 const EMBEDDED_VERSION: i16 = 3;
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Subscription {
+pub(super) struct Subscription {
     names: Vec<String>,
     /// The subscription pattern, or empty if there is none. Classic clients never have a pattern.
     pub pattern: String,
@@ -41,7 +41,7 @@ impl Subscription {
         }
     }
 
-    pub fn has(&self, topic: &str) -> bool {
+    pub(super) fn has(&self, topic: &str) -> bool {
         self.names.iter().any(|name| name == topic) || !self.pattern.is_empty() && topic.starts_with(&self.pattern)
     }
 }
@@ -54,7 +54,7 @@ struct Waiting {
 }
 
 #[derive(Default)]
-pub struct Client {
+pub(super) struct Client {
     pub lives: bool,
     pub is_classic: bool,
     /// Whether a classic client uses eager rebalancing, and so revokes all its partitions before it joins.
@@ -81,7 +81,7 @@ pub struct Client {
 }
 
 #[derive(Clone)]
-pub struct Commit {
+pub(super) struct Commit {
     member_id: String,
     epoch: i32,
     partition: Partition,
@@ -89,7 +89,7 @@ pub struct Commit {
 
 impl Client {
     /// Creates a random client. Two clients may get the same instance id.
-    pub fn new(rng: &mut Rng, classic_of_4: u64, subscription_seed: Option<u64>) -> Client {
+    pub(super) fn new(rng: &mut Rng, classic_of_4: u64, subscription_seed: Option<u64>) -> Client {
         let is_classic = rng.below(4) < classic_of_4;
         let mut client = Client {
             is_classic,
@@ -116,7 +116,7 @@ impl Client {
         (self.epoch, self.last_reported, self.must_join, self.waiting) = (0, None, true, None);
     }
 
-    pub fn join_again(&mut self) {
+    pub(crate) fn join_again(&mut self) {
         self.must_join = true;
     }
 
@@ -132,13 +132,13 @@ impl Client {
     }
 }
 
-pub fn listed(partitions: &Set) -> TopicPartitions {
+pub(super) fn listed(partitions: &Set) -> TopicPartitions {
     let mut topics: BTreeMap<_, Vec<i32>> = BTreeMap::new();
     partitions.iter().for_each(|(topic_id, partition)| topics.entry(*topic_id).or_default().push(*partition));
     topics.into_iter().collect()
 }
 
-pub fn consumer_heartbeat(request: Heartbeat) -> GroupRequest {
+pub(super) fn consumer_heartbeat(request: Heartbeat) -> GroupRequest {
     GroupRequest::ConsumerHeartbeat(version(1), Box::new(request))
 }
 
@@ -150,7 +150,7 @@ fn embedded(encode: impl FnOnce(&mut BytesMut)) -> Bytes {
 }
 
 /// Decodes the assigned partitions whose topics are in `image`.
-pub fn read_assignment(bytes: &[u8], image: &MetadataImage) -> Set {
+pub(crate) fn read_assignment(bytes: &[u8], image: &MetadataImage) -> Set {
     let Some(body) = bytes.get(2..) else { return Set::new() };
     let topics =
         ConsumerProtocolAssignment::decode(EMBEDDED_VERSION, &mut Reader::new(body)).unwrap().assigned_partitions;
@@ -160,7 +160,7 @@ pub fn read_assignment(bytes: &[u8], image: &MetadataImage) -> Set {
 
 impl World {
     /// Runs a client's next action.
-    pub fn act(&mut self, which: usize) {
+    pub(super) fn act(&mut self, which: usize) {
         let (is_slow, is_impatient, now_ms) = (self.fails(3), self.fails(10), self.f.now.mono_ms);
         let client = &mut self.clients[which];
         if !client.lives || now_ms < client.sleeps_until_ms || client.waiting.is_some() && !is_impatient {
@@ -259,7 +259,7 @@ impl World {
         self.clients[which].waiting = Some(Waiting { token, image: Arc::clone(&self.image), upgrades });
     }
 
-    pub fn deliver(&mut self, token: RequestToken, response: GroupResponse) {
+    pub(super) fn deliver(&mut self, token: RequestToken, response: GroupResponse) {
         let is_its = |waiting: &mut Waiting| waiting.token == token;
         let mut clients = self.clients.iter_mut().enumerate();
         let Some((which, waiting)) = clients.find_map(|(which, it)| Some((which, it.waiting.take_if(is_its)?))) else {
@@ -368,7 +368,7 @@ impl World {
     /// Exempts from the ownership check the partitions that a classic client consumes beyond its recorded assignment at
     /// an upgrade. As in Kafka, they may be reassigned before they are revoked: a classic group does not track pending
     /// revocations, and after a downgrade it does not know what its members own.
-    pub fn on_upgrade(&mut self) {
+    pub(crate) fn on_upgrade(&mut self) {
         self.upgrades += 1;
         let Some(group) = self.f.shard.state().consumer_group(G) else { return };
         for client in self.clients.iter_mut().filter(|client| client.is_classic) {
@@ -378,7 +378,7 @@ impl World {
         }
     }
 
-    pub fn disturb(&mut self, which: usize) {
+    pub(crate) fn disturb(&mut self, which: usize) {
         let (until_ms, seed) = (self.f.now.mono_ms + self.rng.below(20_000), self.rng.next_u64());
         let client = &mut self.clients[which];
         match self.rng.below(8) {
@@ -399,7 +399,7 @@ impl World {
     }
 
     /// Makes a client leave or crash.
-    pub fn stop(&mut self, which: usize, sends_leave: bool) {
+    pub(super) fn stop(&mut self, which: usize, sends_leave: bool) {
         let client = &mut self.clients[which];
         client.lose_all();
         if !std::mem::take(&mut client.lives) || !sends_leave {
@@ -419,7 +419,7 @@ impl World {
     }
 
     /// Ensures that a client is alive, that none is stalled, and that instance ids are unique.
-    pub fn recover_clients(&mut self) {
+    pub(crate) fn recover_clients(&mut self) {
         if !self.clients[0].lives {
             self.clients[0].start(&mut self.rng);
         }
@@ -434,7 +434,7 @@ impl World {
     }
 
     /// Commits an offset for a partition that the client consumes.
-    pub fn commit(&mut self, which: usize) {
+    pub(super) fn commit(&mut self, which: usize) {
         let at = self.below(self.clients[which].uses.len().max(1));
         let client = &self.clients[which];
         let Some(&partition) = client.uses.iter().nth(at) else { return };
@@ -452,7 +452,7 @@ impl World {
     }
 
     /// Resends an old commit, as if it had been delayed.
-    pub fn commit_again(&mut self) {
+    pub(crate) fn commit_again(&mut self) {
         let back = self.below(8);
         let Some(commit) = self.commits.iter().rev().nth(back).cloned() else { return };
         let Some(group) = self.group() else { return };
@@ -472,7 +472,7 @@ impl World {
     }
 
     /// Sends a long-delayed heartbeat, with the previous epoch and a partition that another member now owns.
-    pub fn send_stale_heartbeat(&mut self, which: usize) {
+    pub(crate) fn send_stale_heartbeat(&mut self, which: usize) {
         let (client, Some(group)) = (&self.clients[which], self.group()) else { return };
         let Some(member) = group.members.get(client.member_id.as_str()).filter(|it| it.classic().is_none()) else {
             return;

@@ -8,7 +8,7 @@ use ottla_record::generated::group::{CoordinatorRecordKey as Key, CoordinatorRec
 use ottla_seed_runner::find_bugs;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bug {
+pub(super) enum Bug {
     /// Any heartbeat is treated as confirming that the member has closed its revoked tasks.
     HandedOutBeforeClosed,
     /// Tasks pending revocation are not loaded.
@@ -41,7 +41,7 @@ const ALL: [(Bug, &str, u64); 8] = [
 
 /// Returns an altered copy of the record that plants `bug`, if it applies. The copy is replayed after `group` is
 /// loaded.
-pub fn misread(bug: Option<Bug>, mut it: CoordinatorRecord, group: Option<&StreamsGroup>) -> Option<CoordinatorRecord> {
+pub(crate) fn misread(bug: Option<Bug>, mut it: CoordinatorRecord, group: Option<&StreamsGroup>) -> Option<CoordinatorRecord> {
     match (bug?, &it.key, &mut it.value.as_mut()?.0) {
         (Bug::TopologyMisread, _, Value::StreamsGroupTopology(topology)) => {
             topology.subtopologies[1].state_changelog_topics.clear();
@@ -57,7 +57,7 @@ pub fn misread(bug: Option<Bug>, mut it: CoordinatorRecord, group: Option<&Strea
 }
 
 impl World {
-    pub fn plant(&self, request: &mut Heartbeat) {
+    pub(super) fn plant(&self, request: &mut Heartbeat) {
         let known = self.group().and_then(|group| group.members.get(request.member_id.as_str()));
         match (self.bug, known.map(|member| &member.current).filter(|_| request.member_epoch > 0)) {
             (Some(Bug::ProcessesIgnored), _) => request.process_id = Some(request.member_id.clone()),

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 impl World {
     /// Checks that no two live threads run the same active task, and that the coordinator gives no task to two threads
     /// of one process.
-    pub fn check_owners(&mut self) {
+    pub(crate) fn check_owners(&mut self) {
         let Some(group) = self.f.shard.state().streams_group(G) else { return };
         let (mut active, mut in_process) = (BTreeSet::new(), BTreeMap::new());
         for thread in &mut self.threads {
@@ -28,7 +28,7 @@ impl World {
     }
 
     /// Commits with a stale epoch, for a task that has moved to another member.
-    pub fn commit_for_another(&mut self, which: usize) {
+    pub(crate) fn commit_for_another(&mut self, which: usize) {
         let (Some(group), member_id) = (self.group(), self.threads[which].id.clone()) else { return };
         let Some(own) = group.members.get(member_id.as_str()).map(|it| &it.current).filter(|it| it.epoch > 1) else {
             return;
@@ -44,11 +44,11 @@ impl World {
         }
     }
 
-    pub fn check_replay(&self) {
+    pub(crate) fn check_replay(&self) {
         assert_eq!(self.f.replayed().state().streams_group(G), self.group(), "the state is not that of the log");
     }
 
-    pub fn check_healed(&self) {
+    pub(crate) fn check_healed(&self) {
         let processes = self.threads.iter().map(|thread| &thread.process).collect::<BTreeSet<_>>().len();
         let standbys = (self.config.streams.standbys.default as usize).min(processes - 1);
         for (id, partition) in (0..self.partitions("in")).flat_map(|at| [("0", at), ("1", at)]) {
@@ -60,7 +60,7 @@ impl World {
         assert_eq!((group.state(), group.members.len()), (GroupState::Stable, self.threads.len()));
     }
 
-    pub fn check_nothing_is_left(&mut self) {
+    pub(crate) fn check_nothing_is_left(&mut self) {
         self.f.advance(SESSION_MS as u64);
         self.f.call(GroupRequest::DeleteGroups(vec![G.into()]));
         let last: BTreeMap<_, _> = self.f.log.iter().cloned().collect();

@@ -12,7 +12,7 @@ use ottla_base::errors::KafkaError;
 use ottla_base::rng::Rng;
 
 #[derive(Debug, Default)]
-pub struct Thread {
+pub(crate) struct Thread {
     pub id: String,
     pub process: String,
     instance_id: Option<String>,
@@ -28,12 +28,12 @@ pub struct Thread {
 }
 
 impl Thread {
-    pub fn new(number: u64, rng: &mut Rng) -> Thread {
+    pub(crate) fn new(number: u64, rng: &mut Rng) -> Thread {
         let instance_id = rng.one_in(3).then(|| format!("instance-{number}"));
         Thread { id: format!("thread-{number}"), process: rng.below(4).to_string(), instance_id, ..Thread::default() }
     }
 
-    pub fn close_tasks(&mut self) {
+    pub(crate) fn close_tasks(&mut self) {
         self.running = self.last_assignment.clone();
     }
 
@@ -69,7 +69,7 @@ impl World {
         self.f.send(GroupRequest::StreamsHeartbeat(version(1), Box::new(request)))
     }
 
-    pub fn beat(&mut self, which: usize) {
+    pub(super) fn beat(&mut self, which: usize) {
         if self.threads[which].waits_for.is_none() {
             let token = self.send(self.threads[which].heartbeat(self.threads[which].epoch));
             let thread = &mut self.threads[which];
@@ -78,7 +78,7 @@ impl World {
     }
 
     /// Stops a thread, with or without leaving the group, and starts a replacement.
-    pub fn restart(&mut self, which: usize) {
+    pub(super) fn restart(&mut self, which: usize) {
         let (is_killed, thread) = (self.rng.one_in(3), &mut self.threads[which]);
         thread.forget();
         let last = thread.heartbeat(if thread.instance_id.is_some() {
@@ -92,7 +92,7 @@ impl World {
         }
     }
 
-    pub fn deliver(&mut self) {
+    pub(super) fn deliver(&mut self) {
         for (token, response) in self.f.take_all() {
             let Some(which) = self.threads.iter().position(|thread| thread.waits_for == Some(token)) else { continue };
             let GroupResponse::StreamsHeartbeat(reply) = response else { panic!("{response:?}") };

@@ -47,7 +47,7 @@ impl Seeding {
         self.is_pending.load(Ordering::Acquire)
     }
 
-    pub async fn finished(&self) {
+    pub(crate) async fn finished(&self) {
         let finished = self.finished.notified();
         if self.is_pending() {
             finished.await;
