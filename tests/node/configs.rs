@@ -38,7 +38,11 @@ fn value(client: &mut Client, topic: &str, key: &str) -> (String, i8) {
     (entry.value.unwrap().to_string(), entry.config_source)
 }
 
-pub(crate) fn alter_request(kind: i8, name: &str, changes: &[(&str, i8, Option<&str>)]) -> IncrementalAlterConfigsRequest {
+pub(crate) fn alter_request(
+    kind: i8,
+    name: &str,
+    changes: &[(&str, i8, Option<&str>)],
+) -> IncrementalAlterConfigsRequest {
     let configs = changes.iter().map(|(key, op, value)| {
         AlterableConfig::default().with_name(s(key)).with_config_operation(*op).with_value(value.map(s))
     });

@@ -64,7 +64,11 @@ impl Place {
         self.give("server.config", &config);
     }
 
-    pub(crate) fn start_on(&self, storage: Arc<dyn Storage>, variables: &[(&str, &str)]) -> Result<RunningNode, String> {
+    pub(crate) fn start_on(
+        &self,
+        storage: Arc<dyn Storage>,
+        variables: &[(&str, &str)],
+    ) -> Result<RunningNode, String> {
         let pod = Pod {
             config_dir: self.dir.path().to_owned(),
             agent_listener: self.agent.to_string(),

@@ -283,7 +283,11 @@ impl World {
 
     /// Runs `steps`, and checks that everything that was sent is stored in the end. `stop` gives the disk operation at
     /// which the node crashes, and whether the power fails too. Returns the number of disk operations.
-    pub(crate) fn run_script(&mut self, steps: &[fn(&mut World) -> Run], stop: Option<(u64, bool)>) -> Result<u64, String> {
+    pub(crate) fn run_script(
+        &mut self,
+        steps: &[fn(&mut World) -> Run],
+        stop: Option<(u64, bool)>,
+    ) -> Result<u64, String> {
         if let Some((op, power)) = stop {
             self.disk.sim.stop_at(op);
             self.power = Some(power);

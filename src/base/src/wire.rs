@@ -282,7 +282,7 @@ impl Source for Reader<'_> {
 }
 
 /// The value of a field that must not be null.
-pub fn required<T>(value: Option<T>) -> Result<T, WireError> {
+pub(crate) fn required<T>(value: Option<T>) -> Result<T, WireError> {
     value.ok_or(WireError::BadLength(-1))
 }
 

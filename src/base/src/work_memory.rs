@@ -23,7 +23,7 @@ use std::time::Duration;
 use thiserror::Error;
 
 /// What each job may have outside the budget. It covers a small batch in any codec.
-pub const FREE_BYTES: usize = 512 << 10;
+pub(crate) const FREE_BYTES: usize = 512 << 10;
 /// What a job may have within [`inline`]. No budget counts it, but the memory limit bounds the number of workers.
 pub const INLINE_BYTES: usize = 8 << 20;
 /// How long a request waits for the turn. That is the default timeout of Kafka's clients.

@@ -16,7 +16,7 @@ pub static APIS: &[Api] = TABLE;
 /// A static is compiled even if nothing uses it, so the unit tests would compile every handler a second time.
 /// For the same reason, tests that start a node or read this table belong in `tests/`.
 #[cfg(test)]
-pub const APIS: &[Api] = TABLE;
+pub(crate) const APIS: &[Api] = TABLE;
 
 const TABLE: &[Api] = &[
     handlers::produce::API,

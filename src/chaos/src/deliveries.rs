@@ -54,7 +54,12 @@ impl<'a> Deliveries<'a> {
     }
 
     /// Returns the readings that began in the period.
-    pub(crate) fn readings(&self, partition: &'a TopicPartition, client_id: &'a str, period: Range<Stamp>) -> &[&'a Reading] {
+    pub(crate) fn readings(
+        &self,
+        partition: &'a TopicPartition,
+        client_id: &'a str,
+        period: Range<Stamp>,
+    ) -> &[&'a Reading] {
         within(self.by_client.get(&(partition, client_id)).map_or(&[], |it| it.readings.as_slice()), period, |it| it.at)
     }
 

@@ -40,7 +40,7 @@ const NAMES: [(Kind, &str); 10] = [
 ];
 
 impl Kind {
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         NAMES[self as usize].1
     }
 
@@ -73,7 +73,7 @@ const RACE_NAMES: [(Race, &str); 7] = [
 ];
 
 impl Race {
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         RACE_NAMES[self as usize].1
     }
 
@@ -110,7 +110,7 @@ impl Kinds {
         self.0 & kind.bit() != 0
     }
 
-    pub fn iter(self) -> impl Iterator<Item = Kind> {
+    pub(crate) fn iter(self) -> impl Iterator<Item = Kind> {
         NAMES.into_iter().map(|(kind, _)| kind).filter(move |kind| self.contains(*kind))
     }
 

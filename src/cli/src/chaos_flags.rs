@@ -56,7 +56,11 @@ impl ChaosArguments {
     }
 
     /// Combines the options with their variables. If neither has a seed, each call picks another one.
-    pub(crate) fn settings(&self, strict: bool, variable: impl Fn(&str) -> Option<String>) -> Result<Option<Settings>, Error> {
+    pub(crate) fn settings(
+        &self,
+        strict: bool,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> Result<Option<Settings>, Error> {
         let (switch, inherited_seed) = match variable(SEED_VARIABLE) {
             None => (None, None),
             Some(text) => match &*text.to_lowercase() {

@@ -18,7 +18,11 @@ pub(crate) fn run(name: &str, main: impl Future<Output = Result<u8>>) -> ExitCod
 }
 
 /// Like [`run`], with the caller's kind of runtime.
-pub(crate) fn run_on(builder: &mut tokio::runtime::Builder, name: &str, main: impl Future<Output = Result<u8>>) -> ExitCode {
+pub(crate) fn run_on(
+    builder: &mut tokio::runtime::Builder,
+    name: &str,
+    main: impl Future<Output = Result<u8>>,
+) -> ExitCode {
     let runtime = builder.enable_all().build();
     let outcome = runtime.map_err(Error::from).and_then(|runtime| {
         let outcome = runtime.block_on(main);
@@ -35,7 +39,12 @@ pub(crate) fn run_on(builder: &mut tokio::runtime::Builder, name: &str, main: im
 }
 
 /// Creates an admin client that passes its warnings to `warn`.
-pub(crate) async fn connect(name: &str, servers: &str, command_config: Option<&str>, warn: fn(&str, &str)) -> Result<Client> {
+pub(crate) async fn connect(
+    name: &str,
+    servers: &str,
+    command_config: Option<&str>,
+    warn: fn(&str, &str),
+) -> Result<Client> {
     let (_, mut config) = settings(name, servers, command_config)?;
     config.warn = warn;
     connect_with(config).await

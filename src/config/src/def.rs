@@ -119,17 +119,6 @@ pub enum DynamicMode {
     ClusterWide,
 }
 
-impl DynamicMode {
-    /// Returns the name that Kafka's documentation uses.
-    pub(crate) const fn kafka_name(self) -> &'static str {
-        match self {
-            DynamicMode::ReadOnly => "read-only",
-            DynamicMode::PerBroker => "per-broker",
-            DynamicMode::ClusterWide => "cluster-wide",
-        }
-    }
-}
-
 /// The unit of a synonym, relative to the setting that it supplies. Minutes and hours are converted to milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {

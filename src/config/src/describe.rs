@@ -55,7 +55,8 @@ pub struct DescribedConfig {
 
 impl DescribedConfig {
     /// `is_default`, which version 0 of DescribeConfigs has in place of the source.
-    pub fn is_default(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn is_default(&self) -> bool {
         self.source == ConfigSource::Default
     }
 }

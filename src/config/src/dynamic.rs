@@ -75,7 +75,7 @@ pub(super) fn static_originals(config: &BrokerConfig) -> BTreeMap<String, String
 
 /// `DynamicBrokerConfig.validateConfigs`: whether these keys may be changed dynamically, and to these values. The texts
 /// go with INVALID_REQUEST.
-pub fn validate(props: &BTreeMap<String, String>, resource: BrokerResource) -> Result<(), ConfigError> {
+pub(crate) fn validate(props: &BTreeMap<String, String>, resource: BrokerResource) -> Result<(), ConfigError> {
     let names =
         |keep: &dyn Fn(&str) -> bool| -> Vec<&str> { props.keys().map(String::as_str).filter(|n| keep(n)).collect() };
     let reject = |mut names: Vec<&str>, text: &str| {

@@ -56,7 +56,7 @@ pub fn validate(overrides: &BTreeMap<String, String>, broker: &Values) -> Result
 }
 
 /// The broker's defaults for groups without overrides (`extractGroupConfigMap`).
-pub fn defaults(broker: &Values) -> BTreeMap<&'static str, String> {
+pub(crate) fn defaults(broker: &Values) -> BTreeMap<&'static str, String> {
     let mut defaults: BTreeMap<_, _> = table::all(Scope::Group)
         .iter()
         .filter_map(|def| Some((def.name, broker.get(def.synonyms.first()?.name)?.to_text())))

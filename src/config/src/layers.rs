@@ -248,7 +248,7 @@ impl Settings {
     }
 
     #[inline]
-    pub fn strictness(&self) -> Strictness {
+    pub(crate) fn strictness(&self) -> Strictness {
         self.strictness
     }
 
@@ -265,7 +265,7 @@ impl Settings {
         self.entries.insert(key.to_owned(), Setting { value: value.to_owned(), origin });
     }
 
-    pub fn remove(&mut self, key: &str) {
+    pub(crate) fn remove(&mut self, key: &str) {
         self.entries.remove(key);
     }
 
@@ -290,7 +290,7 @@ impl Settings {
     }
 
     /// Keys that the file sets twice, each with the place of the value that is overridden.
-    pub fn superseded(&self) -> impl Iterator<Item = (&str, &Origin)> {
+    pub(crate) fn superseded(&self) -> impl Iterator<Item = (&str, &Origin)> {
         self.superseded.iter().map(|(key, origin)| (key.as_str(), origin))
     }
 
@@ -432,7 +432,7 @@ pub const REGISTRY_GROUP: &str = "schema.registry.group.id";
 pub const REGISTRY_GROUP_DEFAULT: &str = "schema-registry";
 
 /// Whether `key` is valid in a broker's properties file, as a broker, per-listener or plugin setting.
-pub fn is_known(key: &str) -> bool {
+pub(crate) fn is_known(key: &str) -> bool {
     table::find(Scope::Broker, key).is_some()
         || ["super.users", "allow.everyone.if.no.acl.found", LOG_DIR_MARGIN, MEMORY_LIMIT].contains(&key)
         || [REGISTRY_LISTENER, REGISTRY_GROUP].contains(&key)

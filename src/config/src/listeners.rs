@@ -21,16 +21,6 @@ pub enum SecurityProtocol {
 }
 
 impl SecurityProtocol {
-    /// Code in registration records and requests.
-    pub const fn id(self) -> i16 {
-        match self {
-            SecurityProtocol::Plaintext => 0,
-            SecurityProtocol::Ssl => 1,
-            SecurityProtocol::SaslPlaintext => 2,
-            SecurityProtocol::SaslSsl => 3,
-        }
-    }
-
     /// Kafka's name.
     pub const fn name(self) -> &'static str {
         match self {

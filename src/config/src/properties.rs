@@ -68,7 +68,7 @@ fn has_unescaped_path(key: &[char], value: &[char]) -> bool {
 
 /// Describes invisible bytes at the start of a file, such as a byte order mark, which Java takes for a part of the
 /// first key.
-pub fn doubt(bytes: &[u8]) -> Option<&'static str> {
+pub(crate) fn doubt(bytes: &[u8]) -> Option<&'static str> {
     match bytes {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Some("is UTF-16: save it as UTF-8"),
         [0xef, 0xbb, 0xbf, ..] => Some("begins with a byte-order mark: save it without one"),

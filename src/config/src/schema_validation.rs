@@ -14,7 +14,7 @@ const VALUE_STRATEGY: ConfigDef = strategy_key("confluent.value.subject.name.str
 const CONTEXT: ConfigDef = key("confluent.schema.validation.context.name", Type::String, DEFAULT_CONTEXT);
 
 /// The definitions, sorted by name.
-pub static KEYS: [ConfigDef; 5] = [KEY_VALIDATION, KEY_STRATEGY, CONTEXT, VALUE_VALIDATION, VALUE_STRATEGY];
+pub(crate) static KEYS: [ConfigDef; 5] = [KEY_VALIDATION, KEY_STRATEGY, CONTEXT, VALUE_VALIDATION, VALUE_STRATEGY];
 
 const TOPIC_NAME: &str = "io.confluent.kafka.serializers.subject.TopicNameStrategy";
 const RECORD_NAME: &str = "io.confluent.kafka.serializers.subject.RecordNameStrategy";

@@ -182,7 +182,7 @@ pub struct TopicDefaults {
 
 impl TopicDefaults {
     /// Extracts the defaults from a broker's values.
-    pub fn of(broker: &Values) -> TopicDefaults {
+    pub(crate) fn of(broker: &Values) -> TopicDefaults {
         let mut map = BTreeMap::new();
         for def in table::all(Scope::Topic) {
             let text = match def.name {

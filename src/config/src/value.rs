@@ -59,7 +59,7 @@ impl std::fmt::Debug for Value {
 impl Value {
     /// Formats the value for DescribeConfigs (`ConfigDef.convertToString`). Passwords are not hidden; the caller must
     /// do that.
-    pub fn to_text(&self) -> String {
+    pub(crate) fn to_text(&self) -> String {
         match self {
             Value::Boolean(v) => v.to_string(),
             Value::String(v) | Value::Class(v) | Value::Password(v) => v.clone(),

@@ -117,11 +117,6 @@ impl Values {
         self.entries[index].1.as_ref()
     }
 
-    /// All keys in order.
-    pub fn iter(&self) -> impl Iterator<Item = (&'static str, Option<&Value>)> {
-        self.entries.iter().map(|(name, value)| (*name, value.as_ref()))
-    }
-
     /// Any integer key that is not null.
     pub(super) fn long(&self, name: &str) -> i64 {
         self.opt_long(name).unwrap_or_else(|| missing(name))

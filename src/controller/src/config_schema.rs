@@ -11,8 +11,8 @@ use ottla_metadata::{ConfigResource, MetadataImage, VersionedRecord};
 use ottla_record::generated::metadata::{ConfigRecord, MetadataRecord};
 use std::collections::BTreeMap;
 
-pub const MIN_INSYNC_REPLICAS: &str = keys::MIN_INSYNC_REPLICAS.name;
-pub const UNCLEAN_LEADER_ELECTION_ENABLE: &str = keys::UNCLEAN_LEADER_ELECTION_ENABLE.name;
+pub(crate) const MIN_INSYNC_REPLICAS: &str = keys::MIN_INSYNC_REPLICAS.name;
+pub(crate) const UNCLEAN_LEADER_ELECTION_ENABLE: &str = keys::UNCLEAN_LEADER_ELECTION_ENABLE.name;
 
 /// A config validation error. Its message is returned with INVALID_CONFIG.
 pub(crate) type ConfigValidationError = ottla_config::ConfigError;

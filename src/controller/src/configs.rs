@@ -13,8 +13,8 @@ use ottla_record::generated::metadata::{ClearElrRecord, MetadataRecord, Partitio
 use ottla_storage::remote_log::metadata_topic;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use crate::config_schema::{ConfigSchema, MIN_INSYNC_REPLICAS, UNCLEAN_LEADER_ELECTION_ENABLE};
-pub(crate) use crate::config_schema::ConfigValidationError;
+pub use crate::config_schema::ConfigSchema;
+use crate::config_schema::MIN_INSYNC_REPLICAS;
 
 const CORDONED_LOG_DIRS: &str = keys::CORDONED_LOG_DIRS.name;
 

@@ -308,11 +308,12 @@ impl ControllerCore {
     }
 
     /// When `tick` has to be called again, on the monotonic clock.
+    #[cfg(test)]
     pub(crate) fn next_deadline_ms(&self) -> Option<u64> {
         self.earliest_deadline_ms(self.node.next_deadline_ms())
     }
 
-    /// Replaces [`Self::next_deadline_ms`] for a caller that calls [`RaftNode::count_idle_ticks`] whenever it wakes up.
+    /// When `tick` has to be called again, for a caller that calls [`RaftNode::count_idle_ticks`] whenever it wakes up.
     pub fn next_wakeup_ms(&self) -> Option<u64> {
         self.earliest_deadline_ms(self.node.next_wakeup_ms())
     }
@@ -623,6 +624,7 @@ impl ControllerCore {
     }
 
     /// Writes a snapshot of the committed state on this thread, unless a [`SnapshotJob`] is running.
+    #[cfg(test)]
     pub(crate) fn write_snapshot(&mut self, now: Now) -> Result<(), ControllerError> {
         if self.encoding.is_some() {
             return Ok(());

@@ -25,8 +25,8 @@ use ottla_metadata::requests::{Request, Response};
 use ottla_metadata::{MetadataImage, MetadataVersion, VersionedRecord};
 use ottla_record::generated::metadata::{MetadataRecord, ProducerIdsRecord};
 
-pub use crate::decision::{ControllerConfig, Decision};
 pub(crate) use crate::decision::RECORDS_PER_USER_OP_MAX;
+pub use crate::decision::{ControllerConfig, Decision};
 
 /// `ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`.
 pub(crate) const PRODUCER_ID_BLOCK_SIZE: i32 = 1000;
@@ -97,7 +97,7 @@ impl PeriodicElections {
 }
 
 impl Controller {
-    pub fn new(config: ControllerConfig) -> Controller {
+    pub(crate) fn new(config: ControllerConfig) -> Controller {
         let heartbeats = HeartbeatManager::new(config.broker_session_timeout_ms);
         let elections = PeriodicElections::of(&config);
         Controller {
@@ -110,7 +110,7 @@ impl Controller {
         }
     }
 
-    pub fn config(&self) -> &ControllerConfig {
+    pub(crate) fn config(&self) -> &ControllerConfig {
         &self.config
     }
 
@@ -129,7 +129,7 @@ impl Controller {
     }
 
     /// Handles a request. An error fails the whole request, and nothing is appended.
-    pub fn decide(
+    pub(crate) fn decide(
         &mut self,
         basis: Basis<'_>,
         request: &Request,
@@ -238,12 +238,12 @@ impl Controller {
     }
 
     /// Extends broker sessions after a pause in which the controller read no heartbeats.
-    pub fn was_late(&mut self, now: Now) {
+    pub(crate) fn was_late(&mut self, now: Now) {
         self.heartbeats.excuse(now);
     }
 
     /// Updates the broker sessions and the token index for a replayed record (`ClusterControlManager.replay`).
-    pub fn replayed(&mut self, record: &MetadataRecord, image: &MetadataImage) {
+    pub(crate) fn replayed(&mut self, record: &MetadataRecord, image: &MetadataImage) {
         match record {
             MetadataRecord::RegisterBroker(r) => {
                 self.heartbeats.remove(r.broker_id);

@@ -44,12 +44,12 @@ pub struct Decision {
 
 impl Decision {
     /// Creates a decision whose records must be one batch.
-    pub fn atomic(records: Vec<VersionedRecord>, response: Response) -> Decision {
+    pub(crate) fn atomic(records: Vec<VersionedRecord>, response: Response) -> Decision {
         Decision { records, response, atomic: true, controlled_shutdown_of: None, kraft_version: None }
     }
 
     /// Creates a decision whose records may be split into batches.
-    pub fn of(records: Vec<VersionedRecord>, response: Response) -> Decision {
+    pub(crate) fn of(records: Vec<VersionedRecord>, response: Response) -> Decision {
         Decision { atomic: false, ..Decision::atomic(records, response) }
     }
 }

@@ -50,7 +50,7 @@ fn check(racks: &RackList, num_replicas: i16) -> Result<(), ApiError> {
 }
 
 /// The directory that a new replica on `broker` starts in (`ClusterControlManager.defaultDir`).
-pub fn default_dir(image: &MetadataImage, broker: i32) -> Uuid {
+pub(crate) fn default_dir(image: &MetadataImage, broker: i32) -> Uuid {
     if !image.metadata_version().is_some_and(|v| v.is_directory_assignment_supported()) {
         return DIRECTORY_MIGRATING;
     }

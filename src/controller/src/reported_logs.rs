@@ -74,7 +74,13 @@ impl ReportedLogs {
     }
 
     /// Returns what is known of the log of `replica` while the partition is leaderless in `leader_epoch`.
-    pub(crate) fn knowledge(&self, image: &MetadataImage, replica: i32, key: (Uuid, i32), leader_epoch: i32) -> Knowledge<'_> {
+    pub(crate) fn knowledge(
+        &self,
+        image: &MetadataImage,
+        replica: i32,
+        key: (Uuid, i32),
+        leader_epoch: i32,
+    ) -> Knowledge<'_> {
         let report = match self.of_broker(image, replica) {
             None if image.broker(replica).is_none() => return Knowledge::Gone,
             None => None,
@@ -90,7 +96,13 @@ impl ReportedLogs {
     }
 
     /// Whether `replica` fetches lost offsets from the leader of `leader_epoch`.
-    pub(crate) fn is_repairing(&self, image: &MetadataImage, replica: i32, key: (Uuid, i32), leader_epoch: i32) -> bool {
+    pub(crate) fn is_repairing(
+        &self,
+        image: &MetadataImage,
+        replica: i32,
+        key: (Uuid, i32),
+        leader_epoch: i32,
+    ) -> bool {
         let report = self.of_broker(image, replica).flatten().and_then(|reports| reports.get(&key));
         report.is_some_and(|report| report.is_repairing && report.leader_epoch == leader_epoch)
     }

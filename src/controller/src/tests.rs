@@ -241,7 +241,7 @@ fn topic_configurations_are_set_removed_and_edited_as_lists() {
 fn min_insync_replicas_is_guarded_while_elr_is_on() {
     let mut fixture = Fixture::with_brokers(&[1]);
     fixture.create(topic("t", 1, 1));
-    let key = configs::MIN_INSYNC_REPLICAS;
+    let key = crate::config_schema::MIN_INSYNC_REPLICAS;
     assert_eq!(fixture.image().config(&ConfigResource::cluster(), key), Some("1"), "written at first activation");
     assert_eq!(
         alter(&mut fixture, ConfigResource::broker(1), &[(key, OpType::Set, Some("2"))]),

@@ -13,16 +13,16 @@ pub struct Memory {
 }
 
 impl Memory {
-    pub fn new(limit: usize) -> Memory {
+    pub(crate) fn new(limit: usize) -> Memory {
         Memory { limit, used: AtomicUsize::new(0) }
     }
 
-    pub fn limit(&self) -> usize {
+    pub(crate) fn limit(&self) -> usize {
         self.limit
     }
 
     /// Bytes that are held now.
-    pub fn used(&self) -> usize {
+    pub(crate) fn used(&self) -> usize {
         self.used.load(Ordering::Relaxed)
     }
 

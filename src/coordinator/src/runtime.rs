@@ -152,7 +152,7 @@ pub enum WriteFailure {
 
 impl WriteFailure {
     /// Returns the Kafka error code for this failure, before [`operation_error`] maps it.
-    pub fn error(self) -> KafkaError {
+    pub(crate) fn error(self) -> KafkaError {
         match self {
             WriteFailure::Rejected(error) => error,
             WriteFailure::TimedOut => KafkaError::RequestTimedOut,
@@ -252,7 +252,7 @@ impl<S: StateMachine> Cx<'_, S> {
     }
 
     /// Plans an append of `records` as one unit.
-    pub fn write(&mut self, records: Vec<S::Record>, replay: Replay, followup: Option<S::Followup>) {
+    pub(crate) fn write(&mut self, records: Vec<S::Record>, replay: Replay, followup: Option<S::Followup>) {
         self.write_entries(Entries::Records(records), replay, followup);
     }
 
@@ -264,7 +264,7 @@ impl<S: StateMachine> Cx<'_, S> {
     }
 
     /// Has the shell make a call, without waiting for uncommitted writes.
-    pub fn call(&mut self, call: S::Call) {
+    pub(crate) fn call(&mut self, call: S::Call) {
         self.calls.push(call);
     }
 

@@ -31,29 +31,29 @@ impl<K: Ord + Clone, T> Timers<K, T> {
     }
 
     /// Cancels the timer of `key`. Returns whether there was one.
-    pub fn cancel(&mut self, key: &K) -> bool {
+    pub(crate) fn cancel(&mut self, key: &K) -> bool {
         match self.by_key.remove(key) {
             Some((deadline, sequence, _)) => self.by_deadline.remove(&(deadline, sequence)).is_some(),
             None => false,
         }
     }
 
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.by_key.clear();
         self.by_deadline.clear();
     }
 
-    pub fn deadline(&self, key: &K) -> Option<u64> {
+    pub(crate) fn deadline(&self, key: &K) -> Option<u64> {
         self.by_key.get(key).map(|(deadline, ..)| *deadline)
     }
 
     /// The earliest deadline.
-    pub fn next_deadline(&self) -> Option<u64> {
+    pub(crate) fn next_deadline(&self) -> Option<u64> {
         self.by_deadline.first_key_value().map(|((deadline, _), _)| *deadline)
     }
 
     /// The key that [`Timers::pop_due`] would take.
-    pub fn due(&self, mono_ms: u64) -> Option<&K> {
+    pub(crate) fn due(&self, mono_ms: u64) -> Option<&K> {
         self.by_deadline.first_key_value().filter(|((deadline, _), _)| *deadline <= mono_ms).map(|(_, key)| key)
     }
 
@@ -68,11 +68,8 @@ impl<K: Ord + Clone, T> Timers<K, T> {
         Some((key, task))
     }
 
-    pub fn len(&self) -> usize {
-        self.by_key.len()
-    }
-
-    pub fn is_empty(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn is_empty(&self) -> bool {
         self.by_key.is_empty()
     }
 }

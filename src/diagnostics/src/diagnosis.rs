@@ -15,9 +15,9 @@ macro_rules! ids {
         }
 
         impl Id {
-            pub const ALL: &[Id] = &[$(Id::$id,)+];
+            pub(crate) const ALL: &[Id] = &[$(Id::$id,)+];
 
-            pub fn name(self) -> &'static str {
+            pub(crate) fn name(self) -> &'static str {
                 match self {
                     $(Id::$id => $name,)+
                 }
@@ -73,12 +73,12 @@ pub struct Subject {
 }
 
 impl Subject {
-    pub fn topic(mut self, name: &str) -> Subject {
+    pub(crate) fn topic(mut self, name: &str) -> Subject {
         self.topics.insert(name.to_owned());
         self
     }
 
-    pub fn group(mut self, name: &str) -> Subject {
+    pub(crate) fn group(mut self, name: &str) -> Subject {
         self.groups.insert(name.to_owned());
         self
     }

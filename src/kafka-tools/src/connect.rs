@@ -20,7 +20,7 @@ pub(crate) fn properties_of(options: &Options) -> Result<Properties, Exception> 
 }
 
 /// Creates an admin client, with the errors of Java's `Admin.create`.
-pub async fn admin(properties: Properties) -> Result<Client, Exception> {
+pub(crate) async fn admin(properties: Properties) -> Result<Client, Exception> {
     with_config(admin_config(&properties)?).await
 }
 

@@ -19,7 +19,7 @@ pub enum Failure {
 
 impl Failure {
     /// Prints `message` to standard error; the exit code is 1.
-    pub fn said(message: impl fmt::Display) -> Self {
+    pub(crate) fn said(message: impl fmt::Display) -> Self {
         errln!("{message}");
         Self::Exit(1)
     }
@@ -84,7 +84,7 @@ pub struct Exception {
 }
 
 impl Exception {
-    pub fn new(class: &str, message: impl Into<String>) -> Self {
+    pub(crate) fn new(class: &str, message: impl Into<String>) -> Self {
         Self { class: class.to_owned(), message: message.into(), cause: None }
     }
 
@@ -96,12 +96,12 @@ impl Exception {
         Self::new("java.lang.IllegalStateException", message)
     }
 
-    pub fn runtime(message: impl Into<String>) -> Self {
+    pub(crate) fn runtime(message: impl Into<String>) -> Self {
         Self::new("java.lang.RuntimeException", message)
     }
 
     /// Creates one of Kafka's exceptions. `class` is relative to the package `org.apache.kafka.common`.
-    pub fn kafka(class: &str, message: impl Into<String>) -> Self {
+    pub(crate) fn kafka(class: &str, message: impl Into<String>) -> Self {
         Self::new(&format!("org.apache.kafka.common.{class}"), message)
     }
 
@@ -114,7 +114,7 @@ impl Exception {
         }
     }
 
-    pub fn caused_by(self, cause: Exception) -> Self {
+    pub(crate) fn caused_by(self, cause: Exception) -> Self {
         Self { cause: Some(Box::new(cause)), ..self }
     }
 
@@ -129,12 +129,12 @@ impl Exception {
     }
 
     /// Wraps this exception in a `RuntimeException`.
-    pub fn unchecked(self) -> Self {
+    pub(crate) fn unchecked(self) -> Self {
         self.wrapped_in("java.lang.RuntimeException")
     }
 
     /// Formats the exception and its causes, one per line, like `printStackTrace` without frames.
-    pub fn trace(&self) -> String {
+    pub(crate) fn trace(&self) -> String {
         match &self.cause {
             Some(cause) => format!("{self}\nCaused by: {}", cause.trace()),
             None => format!("{self}\n"),

@@ -9,8 +9,8 @@ use ottla_base::ids::{Uuid, uuid_from_text};
 use ottla_client::TopicPartition;
 use ottla_java::long_hash;
 use ottla_java::pattern::{Pattern, PatternError, TooManySteps};
-pub use ottla_java::{list_text as list, split};
 pub(crate) use ottla_java::{double_text as double, hash_order, hash_order_sized, partition_hash, string_hash};
+pub use ottla_java::{list_text as list, split};
 
 use crate::failure::Exception;
 
@@ -58,12 +58,12 @@ pub(crate) fn duplicates<T: Ord>(items: &[T]) -> Vec<&T> {
 }
 
 /// Parses a number. An error is the `NumberFormatException` of Java's `Integer.parseInt` and similar methods.
-pub fn number<T: FromStr>(text: &str) -> Result<T, Exception> {
+pub(crate) fn number<T: FromStr>(text: &str) -> Result<T, Exception> {
     text.parse().map_err(|_| Exception::new("java.lang.NumberFormatException", format!("For input string: \"{text}\"")))
 }
 
 /// Parses a UUID like Kafka's `Uuid.fromString`.
-pub fn uuid(text: &str) -> Result<Uuid, Exception> {
+pub(crate) fn uuid(text: &str) -> Result<Uuid, Exception> {
     uuid_from_text(text).ok_or_else(|| Exception::illegal_argument(uuid_error_message(text)))
 }
 
@@ -90,7 +90,7 @@ pub fn join(items: impl IntoIterator<Item: Display>, separator: &str) -> String 
 }
 
 /// Compiles a regular expression like Java's `Pattern.compile`.
-pub fn pattern(text: &str) -> Result<Pattern, Exception> {
+pub(crate) fn pattern(text: &str) -> Result<Pattern, Exception> {
     Pattern::new(text).map_err(|error| no_pattern(text, &error))
 }
 
@@ -106,7 +106,10 @@ impl From<TooManySteps> for Exception {
 }
 
 /// Filters the items by `is_wanted`. Fails if a regular expression exceeds its step limit on any item.
-pub fn select<T>(items: Vec<T>, is_wanted: impl Fn(&T) -> Result<bool, TooManySteps>) -> Result<Vec<T>, Exception> {
+pub(crate) fn select<T>(
+    items: Vec<T>,
+    is_wanted: impl Fn(&T) -> Result<bool, TooManySteps>,
+) -> Result<Vec<T>, Exception> {
     let judged = items.into_iter().filter_map(|item| is_wanted(&item).map(|is| is.then_some(item)).transpose());
     Ok(judged.collect::<Result<_, _>>()?)
 }

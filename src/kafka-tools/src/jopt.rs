@@ -75,13 +75,13 @@ impl Options {
         Ok(())
     }
 
-    pub fn has(&self, name: &str) -> bool {
+    pub(crate) fn has(&self, name: &str) -> bool {
         debug_assert!(self.syntax.spec(name).is_some(), "the tool has no option {name}");
         self.given.iter().any(|(given, _)| *given == name)
     }
 
     /// Returns how many of these options are given.
-    pub fn count(&self, names: &[&str]) -> usize {
+    pub(crate) fn count(&self, names: &[&str]) -> usize {
         names.iter().filter(|name| self.has(name)).count()
     }
 
@@ -97,7 +97,7 @@ impl Options {
     }
 
     /// Returns the option's value, and fails if it has several.
-    pub fn value(&self, name: &str) -> Result<Option<&str>, Exception> {
+    pub(crate) fn value(&self, name: &str) -> Result<Option<&str>, Exception> {
         let mut values = self.values(name);
         if values.len() > 1 {
             let message = format!("Found multiple arguments for option {name}, but you asked for only one");
@@ -107,11 +107,11 @@ impl Options {
     }
 
     /// Like [`Self::value`], but returns an empty string if there is no value.
-    pub fn text(&self, name: &str) -> Result<&str, Exception> {
+    pub(crate) fn text(&self, name: &str) -> Result<&str, Exception> {
         Ok(self.value(name)?.unwrap_or_default())
     }
 
-    pub fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Exception> {
+    pub(crate) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Exception> {
         let Some(text) = self.value(name)? else { return Ok(None) };
         let reject =
             |cause: Exception| unparsable(name, text, cause.wrapped_in("joptsimple.internal.ReflectionException"));
@@ -141,7 +141,7 @@ impl Options {
     }
 
     /// See [`Syntax::usage`].
-    pub fn usage(&self, message: impl AsRef<str>) -> Failure {
+    pub(crate) fn usage(&self, message: impl AsRef<str>) -> Failure {
         self.syntax.usage(message.as_ref())
     }
 }

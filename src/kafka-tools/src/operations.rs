@@ -43,7 +43,10 @@ pub(crate) fn duplicates<T: Hashed>(items: &[T]) -> Vec<T> {
 }
 
 /// Parses an option's principals into types and names, like Kafka's `SecurityUtils.parseKafkaPrincipal`.
-pub(crate) fn principals<'a>(options: &'a crate::jopt::Options, name: &str) -> Result<Vec<(&'a str, &'a str)>, Exception> {
+pub(crate) fn principals<'a>(
+    options: &'a crate::jopt::Options,
+    name: &str,
+) -> Result<Vec<(&'a str, &'a str)>, Exception> {
     let reject = |text| {
         Exception::illegal_argument(format!("expected a string in format principalType:principalName but got {text}"))
     };

@@ -43,7 +43,7 @@ pub fn write(bytes: &[u8]) -> bool {
 }
 
 /// Logs a line in the format of Kafka's `config/tools-log4j2.yaml`.
-pub fn log(level: &str, logger: &str, message: &str) {
+pub(crate) fn log(level: &str, logger: &str, message: &str) {
     errln!("[{}] {level} {message} ({logger})", ottla_base::clock::log_time(chrono::Utc::now()));
 }
 

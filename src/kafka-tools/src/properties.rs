@@ -13,7 +13,7 @@ pub type Properties = BTreeMap<String, String>;
 const FILE_BYTES_MAX: u64 = 64 << 20;
 
 /// Loads a properties file like Kafka's `Utils.loadProps`.
-pub fn load(path: &str) -> Result<Properties, Exception> {
+pub(crate) fn load(path: &str) -> Result<Properties, Exception> {
     let properties = ottla_config::properties::parse(&text_file::bytes(path)?).map_err(Exception::illegal_argument)?;
     Ok(properties.into_iter().map(|property| (property.key, property.value)).collect())
 }
@@ -30,7 +30,7 @@ pub fn of_pairs(pairs: &[&str]) -> Properties {
 }
 
 /// Reads an entire file, and fails if it exceeds the size limit.
-pub fn read(path: &str) -> Result<Vec<u8>, Exception> {
+pub(crate) fn read(path: &str) -> Result<Vec<u8>, Exception> {
     let mut bytes = Vec::new();
     let error = match File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)) {
         Ok(size) if size as u64 <= FILE_BYTES_MAX => return Ok(bytes),

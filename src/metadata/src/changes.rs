@@ -64,10 +64,6 @@ pub struct LocalReplicaChanges {
 }
 
 impl LocalReplicaChanges {
-    pub fn is_empty(&self) -> bool {
-        self.deletes.is_empty() && self.leaders.is_empty() && self.followers.is_empty()
-    }
-
     /// Says whether the logs of `deletes` are removed (if a record says so) or kept as strays.
     pub fn fate_of_deletes(&self) -> DirKind {
         if self.keeps_data { DirKind::Stray } else { DirKind::Delete }

@@ -99,9 +99,6 @@ impl MetadataVersion {
     /// The highest level that has a name. It is not stable.
     pub const LATEST_TESTING: MetadataVersion = MetadataVersion(generated::LATEST_TESTING);
 
-    /// 4.0-IV1, the first level with eligible leader replicas.
-    pub(crate) const ELR: MetadataVersion = MetadataVersion(23);
-
     /// The level of a feature record, when this release knows it.
     pub fn from_feature_level(level: i16) -> Option<MetadataVersion> {
         (MetadataVersion::MINIMUM.0..=MetadataVersion::LATEST_PRODUCTION.0)

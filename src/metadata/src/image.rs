@@ -179,11 +179,6 @@ impl MetadataImage {
         self.provenance.last_contained_offset
     }
 
-    /// Whether no record has been replayed.
-    pub fn is_empty(&self) -> bool {
-        *self == MetadataImage { provenance: self.provenance, ..MetadataImage::default() }
-    }
-
     /// Whether both hold the same state, however they came to it.
     pub fn same_state(&self, other: &MetadataImage) -> bool {
         self.metadata_version == other.metadata_version

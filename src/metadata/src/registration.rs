@@ -59,7 +59,7 @@ pub struct BrokerRegistration {
 }
 
 impl BrokerRegistration {
-    pub fn from_record(record: &RegisterBrokerRecord) -> BrokerRegistration {
+    pub(crate) fn from_record(record: &RegisterBrokerRecord) -> BrokerRegistration {
         BrokerRegistration {
             id: record.broker_id,
             epoch: record.broker_epoch,
@@ -114,7 +114,7 @@ impl BrokerRegistration {
     }
 
     /// The record that recreates this state.
-    pub fn to_record(&self, version: MetadataVersion) -> VersionedRecord {
+    pub(crate) fn to_record(&self, version: MetadataVersion) -> VersionedRecord {
         let record = RegisterBrokerRecord {
             broker_id: self.id,
             is_migrating_zk_broker: self.is_migrating_zk_broker,
@@ -174,7 +174,7 @@ pub struct ControllerRegistration {
 }
 
 impl ControllerRegistration {
-    pub fn from_record(record: &RegisterControllerRecord) -> ControllerRegistration {
+    pub(crate) fn from_record(record: &RegisterControllerRecord) -> ControllerRegistration {
         ControllerRegistration {
             id: record.controller_id,
             incarnation_id: record.incarnation_id,
@@ -198,7 +198,7 @@ impl ControllerRegistration {
     }
 
     /// The record that recreates this state.
-    pub fn to_record(&self) -> VersionedRecord {
+    pub(crate) fn to_record(&self) -> VersionedRecord {
         let record = RegisterControllerRecord {
             controller_id: self.id,
             incarnation_id: self.incarnation_id,

@@ -211,7 +211,13 @@ fn generated_requests_decode_what_passes_and_encode_it_back() {
         ($request:ident, $response:ident) => {{
             use crate::generated::$request as Request;
             let api = crate::api::Api::of(Request::API_KEY).unwrap();
-            assert_eq!((Request::LOWEST_VERSION, Request::HIGHEST_VERSION), (api.min_version, api.max_version));
+            assert_eq!(
+                (
+                    <Request as kafka_protocol::protocol::Message>::VERSIONS.min,
+                    <Request as kafka_protocol::protocol::Message>::VERSIONS.max
+                ),
+                (api.min_version, api.max_version)
+            );
             for version in api.min_version..=api.max_version {
                 for seed in 0..16 {
                     let body = Sampler::body(api, version, seed);

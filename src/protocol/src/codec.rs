@@ -59,10 +59,6 @@ macro_rules! message {
         impl $name {
             /// `api_key`.
             pub const API_KEY: i16 = $key;
-            /// Lowest version.
-            pub(crate) const LOWEST_VERSION: i16 = $low;
-            /// Highest version.
-            pub const HIGHEST_VERSION: i16 = $high;
 
             /// Writes the body. An error when `version` is not known or cannot express a field that is set.
             pub fn encode(&self, buf: &mut BytesMut, version: i16) -> Result<(), WireError> {

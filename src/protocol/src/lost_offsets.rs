@@ -10,7 +10,7 @@ use std::ops::Range;
 pub const TAG: u8 = 0x54;
 
 /// The most ranges in one request.
-pub const RANGES_MAX: usize = 10_000;
+pub(crate) const RANGES_MAX: usize = 10_000;
 
 /// Asks a replica for its lost offsets.
 #[derive(Clone, Debug, PartialEq, Eq)]

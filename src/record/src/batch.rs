@@ -372,7 +372,8 @@ pub struct Batches<'a> {
 
 impl Batches<'_> {
     /// Bytes of the complete, well-formed batches yielded so far.
-    pub fn position(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn position(&self) -> usize {
         self.position
     }
 }

@@ -39,8 +39,6 @@ macro_rules! message {
                 /// The id of this record or its type prefix.
                 pub const API_KEY: i16 = $key;
             )?
-            /// Lowest version.
-            pub(crate) const LOWEST_VERSION: i16 = $low;
             /// Highest version.
             pub const HIGHEST_VERSION: i16 = $high;
 
@@ -87,17 +85,13 @@ macro_rules! metadata_records {
 
         impl MetadataRecord {
             /// The record's id.
-            pub fn api_key(&self) -> i16 {
+            pub(crate) fn api_key(&self) -> i16 {
                 match self { $(MetadataRecord::$variant(_) => $record::API_KEY,)* }
             }
 
-            /// The highest version of its schema.
-            pub(crate) fn highest_version(&self) -> i16 {
-                match self { $(MetadataRecord::$variant(_) => $record::HIGHEST_VERSION,)* }
-            }
 
             /// Name of its schema.
-            pub fn name(&self) -> &'static str {
+            pub(crate) fn name(&self) -> &'static str {
                 match self { $(MetadataRecord::$variant(_) => stringify!($record),)* }
             }
 
@@ -191,15 +185,7 @@ macro_rules! coordinator_records {
         }
 
         impl CoordinatorRecordValue {
-            /// The type id of the key that it belongs to.
-            pub fn record_type(&self) -> i16 {
-                match self { $(CoordinatorRecordValue::$variant(_) => $value::API_KEY,)* }
-            }
 
-            /// The highest version of its schema.
-            pub(crate) fn highest_version(&self) -> i16 {
-                match self { $(CoordinatorRecordValue::$variant(_) => $value::HIGHEST_VERSION,)* }
-            }
 
             /// The value of a log record.
             pub fn encode(&self, version: i16) -> Result<Bytes, WireError> {

@@ -57,6 +57,7 @@ impl CompressionType {
     }
 
     /// Looks up a codec by its name in Kafka's configuration.
+    #[cfg(test)]
     pub(crate) fn from_name(name: &str) -> Option<CompressionType> {
         CompressionType::ALL.into_iter().find(|c| c.name() == name)
     }
@@ -108,7 +109,7 @@ impl Compression {
     }
 
     /// The codec.
-    pub fn codec(self) -> CompressionType {
+    pub(crate) fn codec(self) -> CompressionType {
         match self {
             Compression::None => CompressionType::None,
             Compression::Gzip(_) => CompressionType::Gzip,

@@ -37,7 +37,7 @@ pub enum ControlRecordType {
 
 impl ControlRecordType {
     /// Converts the type id in a control record's key.
-    pub fn from_id(id: i16) -> ControlRecordType {
+    pub(crate) fn from_id(id: i16) -> ControlRecordType {
         match id {
             0 => ControlRecordType::Abort,
             1 => ControlRecordType::Commit,
@@ -51,7 +51,7 @@ impl ControlRecordType {
     }
 
     /// Returns the type id that is stored in the key.
-    pub fn id(self) -> i16 {
+    pub(crate) fn id(self) -> i16 {
         match self {
             ControlRecordType::Abort => 0,
             ControlRecordType::Commit => 1,
@@ -163,7 +163,7 @@ impl ControlRecord {
     }
 
     /// The type of this control record.
-    pub fn kind(&self) -> ControlRecordType {
+    pub(crate) fn kind(&self) -> ControlRecordType {
         match self {
             ControlRecord::Abort { .. } => ControlRecordType::Abort,
             ControlRecord::Commit { .. } => ControlRecordType::Commit,
@@ -178,7 +178,7 @@ impl ControlRecord {
 
     /// The value's bytes. A KRaft body is written in the version that its `version` field says (Kafka 4.3 writes 0). The
     /// value of an unknown type is empty.
-    pub fn value(&self) -> Result<Bytes, WireError> {
+    pub(crate) fn value(&self) -> Result<Bytes, WireError> {
         let mut out = BytesMut::new();
         match self {
             ControlRecord::Abort { coordinator_epoch } | ControlRecord::Commit { coordinator_epoch } => {

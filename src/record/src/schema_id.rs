@@ -89,7 +89,7 @@ impl Side {
 
 impl SchemaId {
     /// Returns the id at the start of `bytes`, and the bytes after it.
-    pub fn split(bytes: &[u8]) -> Option<(SchemaId, &[u8])> {
+    pub(crate) fn split(bytes: &[u8]) -> Option<(SchemaId, &[u8])> {
         match bytes.split_first()? {
             (0, rest) => rest.split_first_chunk().map(|(id, rest)| (SchemaId::Number(i32::from_be_bytes(*id)), rest)),
             (1, rest) => rest.split_first_chunk().map(|(id, rest)| (SchemaId::Guid(Uuid::from_bytes(*id)), rest)),

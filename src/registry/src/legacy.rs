@@ -15,7 +15,7 @@ use crate::request::{Request, Route, SchemaKey};
 use serde_json::Value;
 
 /// Marks `call` if its headers could come from an old Java client. `header` returns "" for a missing header.
-pub fn mark<'a>(call: &mut Call, header: impl Fn(&str) -> &'a str) {
+pub(crate) fn mark<'a>(call: &mut Call, header: impl Fn(&str) -> &'a str) {
     // Confluent's client keeps the `User-Agent` and `Accept` of `HttpURLConnection`. REST frameworks ask for JSON.
     let is_url_connection = header("user-agent").split(' ').any(|product| product.starts_with("Java/"));
     let accepts_unknown = header("confluent-accept-unknown-properties").eq_ignore_ascii_case("true");

@@ -82,7 +82,7 @@ impl Registry {
 
     /// Whether the request reads a schema whose id is committed, so that later records cannot change the response.
     /// Consumers need these schemas even while nothing can be committed.
-    pub fn is_settled(&self, request: &Request) -> bool {
+    pub(crate) fn is_settled(&self, request: &Request) -> bool {
         self.is_settled_if(request, self.has_contexts())
     }
 

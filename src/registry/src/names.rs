@@ -12,11 +12,11 @@ pub(crate) const DEFAULT: &str = "";
 /// This context has no subjects. Its configuration and mode apply where no narrower one is set.
 pub(crate) const GLOBAL: &str = ":.__GLOBAL:";
 /// The wildcard for all contexts, in a query parameter.
-pub const ANY: &str = ":*:";
+pub(crate) const ANY: &str = ":*:";
 const SUBJECT_BYTES_MAX: usize = 1000;
 
 /// Returns the subject's context and its name within that context.
-pub fn split(subject: &str) -> (&str, &str) {
+pub(crate) fn split(subject: &str) -> (&str, &str) {
     let Some(rest) = subject.strip_prefix(":.") else { return (DEFAULT, subject) };
     match rest.split_once(':') {
         Some(("", name)) => (DEFAULT, name),
@@ -31,12 +31,12 @@ pub fn context_of(subject: &str) -> &str {
 }
 
 /// Returns the context as the API and the records name it: `.team`, or `.`.
-pub fn shown(context: &str) -> &str {
+pub(crate) fn shown(context: &str) -> &str {
     if context == DEFAULT { "." } else { context.trim_matches(':') }
 }
 
 /// Reads a context that is written as `team`, `.team` or `:.team:`.
-pub fn context(text: &str) -> Result<String> {
+pub(crate) fn context(text: &str) -> Result<String> {
     let name = text.trim_matches(':');
     if name.contains(':') {
         return Err(Code::BadRequest.says(format!("The context is {text:?}: its name cannot have a colon")));
@@ -45,7 +45,7 @@ pub fn context(text: &str) -> Result<String> {
 }
 
 /// Removes the default context's `:.:`, and adds a context's final colon if it is missing.
-pub fn canonical(text: &str) -> String {
+pub(crate) fn canonical(text: &str) -> String {
     let (context, name) = split(text);
     let closing = if context == DEFAULT || context.ends_with(':') { "" } else { ":" };
     format!("{context}{closing}{name}")
@@ -57,12 +57,12 @@ pub fn within(context: &str, subject: &str) -> String {
 }
 
 /// Whether `scope` is this subject, its context, or the global context.
-pub fn covers(scope: &str, subject: &str) -> bool {
+pub(crate) fn covers(scope: &str, subject: &str) -> bool {
     [subject, context_of(subject), GLOBAL].contains(&scope)
 }
 
 /// Checks the name of a subject, or of a context alone, and returns its canonical form.
-pub fn scope(text: &str) -> Result<String> {
+pub(crate) fn scope(text: &str) -> Result<String> {
     let scope = canonical(text);
     let (context, name) = split(text);
     if scope.len() > SUBJECT_BYTES_MAX || scope.chars().any(char::is_control) {
@@ -77,12 +77,12 @@ pub fn scope(text: &str) -> Result<String> {
 }
 
 /// Checks the name of a subject, and returns its canonical form.
-pub fn subject(text: &str) -> Result<String> {
+pub(crate) fn subject(text: &str) -> Result<String> {
     if split(text).1.is_empty() { Err(invalid(text, "it is empty")) } else { scope(text) }
 }
 
 /// Checks the subject that a reference or an alias in `context` names, and returns the form that is stored.
-pub fn target(context: &str, text: &str) -> Result<String> {
+pub(crate) fn target(context: &str, text: &str) -> Result<String> {
     // Java's clients and Confluent's server would look for such a subject in `context`.
     if context != DEFAULT && text.starts_with(":.:") {
         return Err(invalid(text, &format!("the context {} cannot refer to the default context", shown(context))));

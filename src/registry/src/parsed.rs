@@ -151,10 +151,6 @@ impl Parsed {
         each!(self, schema => schema.formatted(format))
     }
 
-    pub fn decode(&self, payload: &[u8]) -> Result<String, Invalid> {
-        each!(self, schema => schema.decode(payload))
-    }
-
     /// Decodes `extent` of a record. Protobuf fields at their default values are included, unless that exceeds a limit.
     pub fn decode_to(&self, payload: &[u8], extent: Extent) -> Result<DecodedText, Invalid> {
         match self {

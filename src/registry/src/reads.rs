@@ -24,7 +24,13 @@ fn text(state: &State, request: &Request, content: &Content) -> Result<String> {
 }
 
 /// Returns a version in the JSON form that most routes reply with.
-pub(crate) fn version_json(state: &State, request: &Request, subject: &str, version: i32, stored: &Stored) -> Result<Value> {
+pub(crate) fn version_json(
+    state: &State,
+    request: &Request,
+    subject: &str,
+    version: i32,
+    stored: &Stored,
+) -> Result<Value> {
     let mut value = with_text(request, subject, version, stored, &text(state, request, &stored.content)?);
     if value.get("references").is_some() {
         qualify_references(request, &stored.content, &mut value)?;
@@ -121,7 +127,13 @@ pub(crate) fn versions(state: &State, request: &Request, subject: &str) -> Resul
     list(parameters.page(wanted).map(|(version, _)| Ok(version.into())))
 }
 
-pub(crate) fn version(state: &State, request: &Request, subject: &str, version: Version, aspect: Aspect) -> Result<Reply> {
+pub(crate) fn version(
+    state: &State,
+    request: &Request,
+    subject: &str,
+    version: Version,
+    aspect: Aspect,
+) -> Result<Reply> {
     let parameters = &request.parameters;
     // On this route, Confluent counts a soft-deleted subject as present, and so reports a missing version.
     let with_deleted = parameters.deleted || (version, aspect) == (Version::Latest, Aspect::ReferencedBy);

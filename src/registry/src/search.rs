@@ -114,7 +114,12 @@ fn by_guid<'a>(state: &'a State, guid: Uuid, subject: &str) -> Result<Option<Fou
     }
 }
 
-pub(crate) fn by_version<'a>(state: &'a State, subject: &str, version: Version, with_deleted: bool) -> Result<Found<'a>> {
+pub(crate) fn by_version<'a>(
+    state: &'a State,
+    subject: &str,
+    version: Version,
+    with_deleted: bool,
+) -> Result<Found<'a>> {
     let find = |subject: String| {
         state.find(&subject, version, with_deleted).map(|(version, stored)| Found { subject, version, stored })
     };

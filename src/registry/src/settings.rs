@@ -34,7 +34,7 @@ impl CompatibilityLevel {
         known.map(CompatibilityLevel).ok_or_else(|| format!("it must be one of {}", LEVELS.join(", ")))
     }
 
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         self.0
     }
 

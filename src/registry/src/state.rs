@@ -162,7 +162,10 @@ impl State {
     }
 
     /// Returns the subjects that begin with `prefix`, which names a context as a subject does, or all by `:*:`.
-    pub(crate) fn subjects<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a Arc<str>, &'a BTreeMap<i32, Stored>)> {
+    pub(crate) fn subjects<'a>(
+        &'a self,
+        prefix: &'a str,
+    ) -> impl Iterator<Item = (&'a Arc<str>, &'a BTreeMap<i32, Stored>)> {
         let in_any = prefix.strip_prefix(ANY);
         let start = if in_any.is_some() { "" } else { prefix };
         let from = self.subjects.range::<str, _>((Bound::Included(start), Bound::Unbounded));

@@ -289,7 +289,8 @@ impl<H> FetchContext<H> {
     }
 
     /// Whether unchanged partitions are left out of the response.
-    pub fn is_incremental(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn is_incremental(&self) -> bool {
         matches!(self.kind, Kind::Incremental { .. })
     }
 }

@@ -51,7 +51,7 @@ pub struct Decimal {
 
 impl Decimal {
     /// Parses a JSON number in its stored form.
-    pub fn of(text: &str) -> Decimal {
+    pub(crate) fn of(text: &str) -> Decimal {
         let (is_negative, all, exponent) = parts(text).unwrap_or_default();
         match all.trim_end_matches('0') {
             "" => Decimal::default(),
@@ -83,12 +83,12 @@ impl Decimal {
     }
 
     /// Returns the cost of a calculation with this number.
-    pub fn steps(&self) -> usize {
+    pub(crate) fn steps(&self) -> usize {
         1 + self.digits.len() / 16
     }
 
     /// Returns the number as a count, capped at `u64::MAX`, or `None` if it is negative or has a fraction.
-    pub fn count(&self) -> Option<u64> {
+    pub(crate) fn count(&self) -> Option<u64> {
         let exact = || {
             let power = 10u64.checked_pow(self.exponent.try_into().ok()?)?;
             if self.digits.is_empty() { Some(0) } else { self.digits.parse::<u64>().ok()?.checked_mul(power) }
@@ -98,7 +98,7 @@ impl Decimal {
 
     /// Returns whether this number is a multiple of `divisor`. If the divisor has more than 19 digits, only its
     /// multiples by powers of ten are recognised.
-    pub fn is_multiple_of(&self, divisor: &Decimal) -> bool {
+    pub(crate) fn is_multiple_of(&self, divisor: &Decimal) -> bool {
         if self.digits.is_empty() || self.exponent < divisor.exponent {
             return self.digits.is_empty();
         }

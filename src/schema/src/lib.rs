@@ -28,9 +28,9 @@ pub use memory::{DecodedText, Extent};
 /// The largest text of a schema. Together with its references it may be sixteen times as large.
 pub const TEXT_BYTES_MAX: usize = 1 << 20;
 /// The deepest nesting in a schema and in a record.
-pub const DEPTH_MAX: usize = 100;
+pub(crate) const DEPTH_MAX: usize = 100;
 /// The largest JSON text of a decoded record.
-pub const DECODED_BYTES_MAX: usize = 16 << 20;
+pub(crate) const DECODED_BYTES_MAX: usize = 16 << 20;
 const DIFFERENCES_MAX: usize = 100;
 /// Ends the text of a difference that only Confluent's rules find.
 const HARMLESS: &str = ". The change is harmless, but Confluent's registry rejects it (--strict)";

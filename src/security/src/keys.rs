@@ -117,7 +117,7 @@ impl Keys {
         self.get(key).map(split_list).unwrap_or_default()
     }
 
-    pub fn flag(&self, key: &str) -> Result<bool> {
+    pub(crate) fn flag(&self, key: &str) -> Result<bool> {
         self.get(key)
             .unwrap_or("false")
             .to_lowercase()

@@ -53,7 +53,7 @@ pub(crate) fn has_log_start_offset(failure: &AppendFailure) -> bool {
     }
 }
 
-pub fn read(error: &ReadError) -> KafkaError {
+pub(crate) fn read(error: &ReadError) -> KafkaError {
     match error {
         ReadError::OutOfRange { .. } => KafkaError::OffsetOutOfRange,
         ReadError::Remote(_) => KafkaError::OffsetMovedToTieredStorage,
@@ -63,7 +63,7 @@ pub fn read(error: &ReadError) -> KafkaError {
 }
 
 /// Returns the error code for a failed operation on a whole log.
-pub fn log(error: &LogError) -> KafkaError {
+pub(crate) fn log(error: &LogError) -> KafkaError {
     match error {
         LogError::Storage(_) | LogError::Unreadable(_) | LogError::Rejected(_) => KafkaError::KafkaStorageError,
         LogError::InconsistentTopicId { .. } => KafkaError::InconsistentTopicId,

@@ -27,7 +27,11 @@ pub(crate) struct ObjectKeys {
 }
 
 impl ObjectKeys {
-    pub(crate) fn new(settings: &Settings, root: String, url_prefix: &str) -> std::result::Result<ObjectKeys, ConfigError> {
+    pub(crate) fn new(
+        settings: &Settings,
+        root: String,
+        url_prefix: &str,
+    ) -> std::result::Result<ObjectKeys, ConfigError> {
         const FIELDS_KEY: &str = "custom.metadata.fields.include";
         let prefix = format!("{url_prefix}{}", settings.get("key.prefix").unwrap_or_default());
         if prefix.starts_with('/') || Path::parse(format!("{root}{prefix}x")).is_err() {

@@ -70,7 +70,11 @@ impl Timeouts {
     }
 
     /// Runs a call of `object_store` until it ends or makes no more progress.
-    pub(crate) async fn watch<T>(self, kind: CallKind, work: impl Future<Output = object_store::Result<T>>) -> Result<T> {
+    pub(crate) async fn watch<T>(
+        self,
+        kind: CallKind,
+        work: impl Future<Output = object_store::Result<T>>,
+    ) -> Result<T> {
         let call = self.begin(kind);
         tokio::select! {
             biased;

@@ -85,7 +85,13 @@ pub(crate) fn connect_at(address: std::net::SocketAddr, user: &str) -> Client {
 }
 
 /// An entry for a literal name, from every host.
-pub(crate) fn acl(permission: Permission, user: &str, operation: Operation, on: ResourceType, name: &str) -> AclCreation {
+pub(crate) fn acl(
+    permission: Permission,
+    user: &str,
+    operation: Operation,
+    on: ResourceType,
+    name: &str,
+) -> AclCreation {
     let entry = AclCreation::default()
         .with_principal(s(&format!("User:{user}")))
         .with_host(s("*"))

@@ -19,7 +19,8 @@ use ottla_metadata::Changes;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Where groups keep their offsets.
-pub(super) const OFFSETS: Topic = Topic { name: "offsets", replicas: 3, min_isr: "2", may_be_unclean: false, producers: &[] };
+pub(super) const OFFSETS: Topic =
+    Topic { name: "offsets", replicas: 3, min_isr: "2", may_be_unclean: false, producers: &[] };
 const GROUP: &str = "group";
 /// The number of commits that the group must complete after the faults end.
 const CONTENT: u32 = 2;

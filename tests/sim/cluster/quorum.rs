@@ -437,7 +437,14 @@ impl World {
     }
 
     /// Responds with the records after the reader's offset, and waits for a while if there are none.
-    pub(super) fn show_metadata(&mut self, id: i32, from: i32, token: u64, question: ObserverFetch, may_wait: bool) -> Run {
+    pub(super) fn show_metadata(
+        &mut self,
+        id: i32,
+        from: i32,
+        token: u64,
+        question: ObserverFetch,
+        may_wait: bool,
+    ) -> Run {
         let mono_ms = self.clock(id).mono_ms;
         let bytes_max = [1, 2_000, 1 << 20][self.rng.below(3) as usize];
         let Some(shown) = &self.process(id)?.shown else {

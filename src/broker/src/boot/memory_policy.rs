@@ -62,7 +62,12 @@ impl Policy {
     }
 
     /// `measure` returns the anonymous memory, if the system reports it. It is not called while the node is idle.
-    pub(super) fn check(&mut self, now: Duration, cpu_time: Duration, measure: impl FnOnce() -> Option<u64>) -> Decision {
+    pub(super) fn check(
+        &mut self,
+        now: Duration,
+        cpu_time: Duration,
+        measure: impl FnOnce() -> Option<u64>,
+    ) -> Decision {
         let elapsed = now.saturating_sub(std::mem::replace(&mut self.checked, now));
         let used = cpu_time.saturating_sub(std::mem::replace(&mut self.cpu_time, cpu_time));
         let idle = elapsed.min(IDLE_CREDIT_MAX) / IDLE_DIVISOR;

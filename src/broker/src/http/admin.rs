@@ -31,7 +31,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
 
 /// The variable that sets the address if the command line does not.
-pub const VARIABLE: &str = "OTTLA_ADMIN_LISTENER";
+pub(crate) const VARIABLE: &str = "OTTLA_ADMIN_LISTENER";
 /// The port of the controls and the UI if no address is given.
 pub(crate) const DEFAULT_PORT: &str = "9404";
 
@@ -51,12 +51,12 @@ const LARGE_BODIES_MAX: usize = 2;
 const SMALL_BODY_BYTES: u64 = 64 << 10;
 
 /// Binds `PORT` on loopback, or `HOST:PORT`.
-pub fn bind(address: &str) -> Result<Bound, BindError> {
+pub(crate) fn bind(address: &str) -> Result<Bound, BindError> {
     http::bind(address, "the admin listener", &format!("--admin-listener, {VARIABLE}"))
 }
 
 /// Starts serving on the current runtime. `peers` are the admin listeners of a development cluster.
-pub fn open(
+pub(crate) fn open(
     Bound { sockets, address, hosts, url }: Bound,
     node: &Arc<Node>,
     data: Handle,

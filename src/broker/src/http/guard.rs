@@ -63,7 +63,7 @@ impl Hosts {
     }
 
     /// Allows the host names in a comma-separated list. Ports are ignored.
-    pub fn allow(&mut self, list: &str) {
+    pub(crate) fn allow(&mut self, list: &str) {
         self.names.extend(names_in(list));
     }
 
@@ -71,7 +71,7 @@ impl Hosts {
     ///
     /// `is_for_programs` selects the paths that clients other than browsers may request on loopback under any host
     /// name.
-    pub fn service<F: Future<Output = Response>>(
+    pub(crate) fn service<F: Future<Output = Response>>(
         &self,
         local: SocketAddr,
         is_for_programs: fn(&str) -> bool,

@@ -25,23 +25,23 @@ pub struct Rejection {
 }
 
 impl Rejection {
-    pub fn new(status: StatusCode, text: impl Into<String>) -> Rejection {
+    pub(crate) fn new(status: StatusCode, text: impl Into<String>) -> Rejection {
         Rejection { status, text: text.into() }
     }
 
-    pub fn bad(text: impl Into<String>) -> Rejection {
+    pub(crate) fn bad(text: impl Into<String>) -> Rejection {
         Rejection::new(StatusCode::BAD_REQUEST, text)
     }
 
-    pub fn forbidden(text: impl Into<String>) -> Rejection {
+    pub(crate) fn forbidden(text: impl Into<String>) -> Rejection {
         Rejection::new(StatusCode::FORBIDDEN, text)
     }
 
-    pub fn missing(text: impl Into<String>) -> Rejection {
+    pub(crate) fn missing(text: impl Into<String>) -> Rejection {
         Rejection::new(StatusCode::NOT_FOUND, text)
     }
 
-    pub fn method(allowed: &str) -> Rejection {
+    pub(crate) fn method(allowed: &str) -> Rejection {
         Rejection::new(StatusCode::METHOD_NOT_ALLOWED, format!("the method is not allowed here; allowed: {allowed}"))
     }
 
@@ -57,7 +57,7 @@ impl Rejection {
         Rejection::unavailable("the node is shutting down")
     }
 
-    pub fn response(self) -> Response {
+    pub(crate) fn response(self) -> Response {
         json(self.status, format!("{}\n", json!({ "error": self.text })).into())
     }
 }
@@ -70,12 +70,12 @@ pub(super) fn response(status: StatusCode, body: Bytes, headers: &[(HeaderName, 
 }
 
 /// Builds the plain-text response of probes and metrics.
-pub fn text(status: StatusCode, body: impl Into<Bytes>) -> Response {
+pub(crate) fn text(status: StatusCode, body: impl Into<Bytes>) -> Response {
     let kind = (header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8");
     response(status, body.into(), &[kind, (header::ALLOW, "GET, HEAD")])
 }
 
-pub fn json(status: StatusCode, body: Bytes) -> Response {
+pub(crate) fn json(status: StatusCode, body: Bytes) -> Response {
     for_browser(status, "application/json", body)
 }
 

@@ -50,6 +50,7 @@ use login::User;
 pub use binding::{BindError, Bound, bind};
 pub use controls::FIRST_SETTINGS_FILE;
 pub(crate) use controls::note_first_settings;
-pub use message::{HttpResult, Rejection, Response, json, text};
+pub use message::{HttpResult, Rejection, Response};
 pub(crate) use message::{for_browser, read_body, read_json, with_slot};
+pub(crate) use message::{json, text};
 pub use origins::{InvalidOrigin, ORIGINS_VARIABLE};

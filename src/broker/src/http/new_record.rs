@@ -42,7 +42,11 @@ impl NewRecord {
     }
 
     /// With a `producer_id`, the record is the first of that idempotent producer, so its request can be repeated.
-    pub(crate) async fn of_producer(node: &Arc<Node>, fields: &Fields, producer_id: Option<i64>) -> HttpResult<NewRecord> {
+    pub(crate) async fn of_producer(
+        node: &Arc<Node>,
+        fields: &Fields,
+        producer_id: Option<i64>,
+    ) -> HttpResult<NewRecord> {
         let name = fields.required_name("topic")?;
         let mut headers = headers(fields)?;
         if is_internal_topic(name) {

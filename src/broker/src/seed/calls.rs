@@ -39,7 +39,12 @@ pub(crate) enum Purpose {
 
 /// Builds a request that carries the schema. `earlier` holds the schemas that are declared before it. Returns `None` if
 /// a referenced schema is not registered.
-pub(crate) fn submit(purpose: Purpose, schema: &Schema, normalizes: bool, earlier: &[Option<Registered>]) -> Option<Call> {
+pub(crate) fn submit(
+    purpose: Purpose,
+    schema: &Schema,
+    normalizes: bool,
+    earlier: &[Option<Registered>],
+) -> Option<Call> {
     let references = schema.references.iter().map(|(name, index)| {
         let target = earlier.get(*index)?.as_ref()?;
         Some(json!({ "name": name, "subject": target.subject, "version": target.version }))

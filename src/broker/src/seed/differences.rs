@@ -89,7 +89,11 @@ pub(crate) fn of_contents(declared: &TopicNote, noted: &TopicNote) -> Vec<String
 
 /// Compares the declared records with the topic's. Records that have been deleted, or were appended by clients, are no
 /// difference. Neither are added partitions, although the records were spread over the original ones.
-pub(super) async fn of_records(writer: Writer<'_>, declared: &Topic, topic: &TopicImage) -> Result<Option<String>, Failure> {
+pub(super) async fn of_records(
+    writer: Writer<'_>,
+    declared: &Topic,
+    topic: &TopicImage,
+) -> Result<Option<String>, Failure> {
     let count = topic.partition_count();
     let wanted = count.min(declared.partitions.unwrap_or(writer.node.config.topics.num_partitions) as usize);
     // Records with fixed offsets name their partitions.

@@ -20,7 +20,7 @@ pub enum Failure {
 
 impl Failure {
     /// Classifies a Kafka error. `what` describes the failed operation, and is the prefix of the message.
-    pub fn of(what: &str, error: &ApiError) -> Failure {
+    pub(crate) fn of(what: &str, error: &ApiError) -> Failure {
         let text = format!("{what}: {error}");
         match error.error {
             KafkaError::InvalidReplicationFactor => Failure::TooFewBrokers(text),

@@ -130,7 +130,11 @@ fn checksum(value: &Value) -> u32 {
 
 /// Makes the notes follow the topics that a reset has recreated from `before` or from a snapshot. Their ids do not show
 /// this: a restored topic may have a new id, and a client's next topic may get the id of one that the reset has deleted.
-pub(crate) async fn carry_notes(node: &Node, before: &MetadataImage, snapshot: Option<&MetadataImage>) -> Result<(), Failure> {
+pub(crate) async fn carry_notes(
+    node: &Node,
+    before: &MetadataImage,
+    snapshot: Option<&MetadataImage>,
+) -> Result<(), Failure> {
     let image = node.metadata.image_full();
     let notes = std::iter::once(&*image).chain(snapshot).flat_map(|it| it.notes(NoteKind::Topic));
     let names = BTreeSet::from_iter(notes.filter_map(|(name, _)| name.strip_prefix(IdentifiedNote::PREFIX)));

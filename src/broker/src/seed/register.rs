@@ -11,7 +11,11 @@ use std::sync::Arc;
 
 /// Registers the missing schemas, and returns the ids of all schemas. Nothing is registered if the preliminary checks
 /// find that a schema would be rejected. `normalized` has the indexes of the schemas to normalize.
-pub(super) async fn register(node: &Arc<Node>, schemas: &[Schema], normalized: &BTreeSet<usize>) -> Result<Vec<i32>, Failure> {
+pub(super) async fn register(
+    node: &Arc<Node>,
+    schemas: &[Schema],
+    normalized: &BTreeSet<usize>,
+) -> Result<Vec<i32>, Failure> {
     let mut registered = look_up(node, schemas, normalized).await?;
     if registered.iter().any(Option::is_none) {
         rehearse(node, schemas, normalized, registered.clone()).await?;

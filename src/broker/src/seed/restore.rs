@@ -34,7 +34,12 @@ pub(crate) enum Filled {
 }
 
 /// Writes what the topic is missing. `now_ms` is the timestamp of records that declare none.
-pub(crate) async fn restore(writer: Writer<'_>, declared: &Topic, topic: &TopicImage, now_ms: i64) -> Result<Filled, Failure> {
+pub(crate) async fn restore(
+    writer: Writer<'_>,
+    declared: &Topic,
+    topic: &TopicImage,
+    now_ms: i64,
+) -> Result<Filled, Failure> {
     let what = format!("{}: the records of {} cannot be written", declared.place, declared.name);
     let rejected = |error: io::Error| Failure::Rejected(format!("{what}: {error}"));
     let partitions = writer.by_partition(declared, topic).await.map_err(rejected)?;

@@ -130,7 +130,12 @@ impl Schemas {
     }
 
     /// Returns the schema of a topic's `side`, which is `key` or `value`, if it has one.
-    pub(super) fn encoder(&mut self, topic: &str, fields: Fields<'_>, side: &str) -> Result<Option<Encoder>, LoadError> {
+    pub(super) fn encoder(
+        &mut self,
+        topic: &str,
+        fields: Fields<'_>,
+        side: &str,
+    ) -> Result<Option<Encoder>, LoadError> {
         if fields.flag("raw")? {
             let names = ["key_subject", "value_subject", "key_message", "value_message"];
             return fields.reject(&names, "a topic without `raw: true`").map(|()| None);

@@ -12,7 +12,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// All `schemas` must be registered. `ids` and `checksums` have an entry for each of them.
-pub(super) async fn update(node: &Arc<Node>, schemas: &[Schema], ids: &[i32], checksums: &[u32]) -> Result<(), Failure> {
+pub(super) async fn update(
+    node: &Arc<Node>,
+    schemas: &[Schema],
+    ids: &[i32],
+    checksums: &[u32],
+) -> Result<(), Failure> {
     let mut subjects = BTreeMap::<&str, (&Schema, SubjectNote, Option<i32>)>::new();
     for ((schema, id), checksum) in schemas.iter().zip(ids).zip(checksums) {
         let (last, declared, latest_id) =

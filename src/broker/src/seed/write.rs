@@ -46,7 +46,12 @@ impl Writer<'_> {
     }
 
     /// Writes the remaining records. `counts` gives the number that each partition already has.
-    pub(crate) async fn write_after(&self, declared: &Topic, topic: &TopicImage, counts: &[usize]) -> Result<(), Failure> {
+    pub(crate) async fn write_after(
+        &self,
+        declared: &Topic,
+        topic: &TopicImage,
+        counts: &[usize],
+    ) -> Result<(), Failure> {
         let what = format!("{}: the records of {} cannot be written", declared.place, declared.name);
         let batch_bytes_max = self.batch_bytes_max(&declared.name);
         let now_ms = self.node.data_time().wall_ms;
@@ -143,7 +148,9 @@ impl Writer<'_> {
 }
 
 /// Repeats `attempt` while a leader or a coordinator is unavailable, for as long as a batch is retried.
-pub(super) async fn retry<F: Future<Output = Result<(), KafkaError>>>(attempt: impl Fn() -> F) -> Result<(), KafkaError> {
+pub(super) async fn retry<F: Future<Output = Result<(), KafkaError>>>(
+    attempt: impl Fn() -> F,
+) -> Result<(), KafkaError> {
     let deadline = Instant::now() + BATCH_TIME_MAX;
     loop {
         // Kafka does not count an unreachable broker as retriable, but another broker will take over its partitions.

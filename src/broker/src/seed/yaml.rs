@@ -56,7 +56,10 @@ pub(super) fn parse(file: &File) -> Result<Value, LoadError> {
 }
 
 /// Parses a file that is a list, with only one item in memory at a time.
-pub(crate) fn for_each_item(file: &File, mut read: impl FnMut(&Value) -> Result<(), LoadError>) -> Result<(), LoadError> {
+pub(crate) fn for_each_item(
+    file: &File,
+    mut read: impl FnMut(&Value) -> Result<(), LoadError>,
+) -> Result<(), LoadError> {
     // A syntax error is reported first, because it may be the reason why the item before it is invalid.
     let mut result = Ok(());
     let mut sink = |item: Value| {

@@ -15,7 +15,11 @@ pub(super) fn metadata(servers: &str, timeout: Duration) -> Result<MetadataRespo
 }
 
 /// Sends `request` once, to the first of `servers` that accepts a connection. Must not be called in a tokio runtime.
-pub(super) fn send<R: Request<Response: Send> + Sync>(servers: &str, request: &R, timeout: Duration) -> Result<R::Response> {
+pub(super) fn send<R: Request<Response: Send> + Sync>(
+    servers: &str,
+    request: &R,
+    timeout: Duration,
+) -> Result<R::Response> {
     let mut config = Config::admin(&Properties::from([("bootstrap.servers".to_owned(), servers.to_owned())]))?;
     config.api_timeout = timeout;
     config.resolve_timeout = Duration::ZERO;

@@ -52,7 +52,11 @@ impl Heartbeats {
     }
 
     /// Sends the subscription and the owned partitions, and returns the assignment.
-    pub(super) async fn exchange(&mut self, topics: &[String], owned: &[TopicPartition]) -> Result<Vec<TopicPartition>> {
+    pub(super) async fn exchange(
+        &mut self,
+        topics: &[String],
+        owned: &[TopicPartition],
+    ) -> Result<Vec<TopicPartition>> {
         let id_of = |name: &str| self.names.iter().find(|(_, known)| known == name).map(|(id, _)| *id);
         let owned = by_topic(owned.iter().map(|it| (it, it.partition))).filter_map(|(name, partitions)| {
             Some(TopicPartitions::default().with_topic_id(id_of(&name)?).with_partitions(partitions))

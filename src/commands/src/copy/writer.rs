@@ -134,7 +134,12 @@ impl TopicWriter {
     }
 
     /// Completes the files. If `--repartition` moves records, this replaces the topic's slices and its groups' offsets.
-    pub(super) async fn finish(mut self, output: &mut Output, topic: &mut Topic, groups: &mut Groups) -> Result<Written> {
+    pub(super) async fn finish(
+        mut self,
+        output: &mut Output,
+        topic: &mut Topic,
+        groups: &mut Groups,
+    ) -> Result<Written> {
         let Output { spool, dir, repartition, masking, .. } = output;
         let mut moves = None;
         match self.placement.partitioner() {

@@ -97,7 +97,12 @@ impl Gaps {
     }
 
     /// Returns the value of `result`, or records its error as a gap and returns `None`.
-    pub(super) fn note<T>(&self, check: &'static str, subject: impl fmt::Display, result: Result<T, Cause>) -> Option<T> {
+    pub(super) fn note<T>(
+        &self,
+        check: &'static str,
+        subject: impl fmt::Display,
+        result: Result<T, Cause>,
+    ) -> Option<T> {
         result.map_err(|cause| self.add(check, cause, subject.to_string())).ok()
     }
 

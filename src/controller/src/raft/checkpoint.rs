@@ -20,7 +20,7 @@ use std::path::Path;
 use thiserror::Error;
 
 /// The suffix of a complete snapshot.
-pub const SUFFIX: &str = ".checkpoint";
+pub(crate) const SUFFIX: &str = ".checkpoint";
 const PARTIAL_SUFFIX: &str = ".checkpoint.part";
 const DELETE_SUFFIX: &str = ".checkpoint.deleted";
 /// Name of the file with the first records of a new cluster before 4.4, in the metadata log directory.
@@ -229,7 +229,13 @@ pub enum Sync {
 }
 
 /// Writes `bytes` under `name` in `dir`.
-pub fn write(storage: &dyn Storage, dir: &Path, name: &str, bytes: &[u8], sync: Sync) -> Result<(), CheckpointError> {
+pub(crate) fn write(
+    storage: &dyn Storage,
+    dir: &Path,
+    name: &str,
+    bytes: &[u8],
+    sync: Sync,
+) -> Result<(), CheckpointError> {
     let part = dir.join(format!("{}{PARTIAL_SUFFIX}", name.strip_suffix(SUFFIX).unwrap_or(name)));
     write_synced(storage, &part, bytes)?;
     storage.rename(&part, &dir.join(name))?;
@@ -251,7 +257,7 @@ pub(crate) fn write_synced(storage: &dyn Storage, path: &Path, bytes: &[u8]) -> 
 }
 
 /// Reads the snapshot `name` in `dir`.
-pub fn read(storage: &dyn Storage, dir: &Path, name: &str) -> Result<Checkpoint, CheckpointError> {
+pub(crate) fn read(storage: &dyn Storage, dir: &Path, name: &str) -> Result<Checkpoint, CheckpointError> {
     decode(&storage.read(&dir.join(name))?)
 }
 
@@ -261,7 +267,7 @@ pub(crate) fn read_full(storage: &dyn Storage, dir: &Path, name: &str) -> Result
 }
 
 /// Lists the complete snapshots in `dir`, oldest first. Leftovers of interrupted writes and deletions are removed.
-pub fn list(storage: &dyn Storage, dir: &Path) -> io::Result<Vec<SnapshotId>> {
+pub(crate) fn list(storage: &dyn Storage, dir: &Path) -> io::Result<Vec<SnapshotId>> {
     let mut found = Vec::new();
     for entry in storage.read_dir(dir)? {
         if entry.name.ends_with(PARTIAL_SUFFIX) || entry.name.ends_with(DELETE_SUFFIX) {

@@ -91,7 +91,7 @@ pub struct Recovered {
 }
 
 impl Recovered {
-    pub fn last_index(&self) -> u64 {
+    pub(crate) fn last_index(&self) -> u64 {
         self.marker.index + self.entries.len() as u64
     }
 }
@@ -132,7 +132,7 @@ pub struct EntrySync {
 
 impl EntrySync {
     /// Syncs everything that was written before this value was created. An error is final.
-    pub fn run(&self) -> io::Result<()> {
+    pub(crate) fn run(&self) -> io::Result<()> {
         let mut has_failed = self.has_failed.lock().unwrap_or_else(PoisonError::into_inner);
         if *has_failed {
             return Err(io::Error::other("an earlier sync of the Raft log failed"));
@@ -199,7 +199,7 @@ impl EntryLog {
     }
 
     /// Reads what [`EntryLog::open`] would find, without changing anything.
-    pub fn read(storage: &dyn Storage, dir: &Path) -> io::Result<Option<Recovered>> {
+    pub(crate) fn read(storage: &dyn Storage, dir: &Path) -> io::Result<Option<Recovered>> {
         for entry in storage.read_dir(dir)?.iter().rev().filter(|entry| entry.name.ends_with(SUFFIX)) {
             if let Some((recovered, _)) = decode(&storage.read(&dir.join(&entry.name))?) {
                 return Ok(Some(recovered));
@@ -209,7 +209,7 @@ impl EntryLog {
     }
 
     /// Creates a directory's first file. It is not synced until the first group of entries is.
-    pub fn create(storage: Arc<dyn Storage>, dir: &Path, marker: &Marker) -> io::Result<EntryLog> {
+    pub(crate) fn create(storage: Arc<dyn Storage>, dir: &Path, marker: &Marker) -> io::Result<EntryLog> {
         let name = file_name(marker.index);
         let file = storage.open(&dir.join(&name), OpenMode::Create)?;
         file.set_len(0)?;
@@ -233,12 +233,12 @@ impl EntryLog {
     }
 
     /// Removes the file, which resets raft's state.
-    pub fn remove(self) -> io::Result<()> {
+    pub(crate) fn remove(self) -> io::Result<()> {
         self.storage.remove_file(&self.dir.join(&self.name))
     }
 
     /// Buffers entries for the next `write`.
-    pub fn append(&mut self, entries: &[Entry]) -> io::Result<()> {
+    pub(crate) fn append(&mut self, entries: &[Entry]) -> io::Result<()> {
         for entry in entries {
             self.put(|body| encode_entry(entry, body))?;
         }
@@ -246,7 +246,7 @@ impl EntryLog {
     }
 
     /// Buffers a vote for the next `write`.
-    pub fn vote(&mut self, vote: Vote) -> io::Result<()> {
+    pub(crate) fn vote(&mut self, vote: Vote) -> io::Result<()> {
         self.put(|body| {
             body.put_u8(VOTE);
             put_vote(vote, body);
@@ -255,7 +255,7 @@ impl EntryLog {
     }
 
     /// Buffers the joining flag for the next `write`.
-    pub fn joining(&mut self, joining: bool) -> io::Result<()> {
+    pub(crate) fn joining(&mut self, joining: bool) -> io::Result<()> {
         self.put(|body| {
             body.put_u8(JOINING);
             body.put_bool(joining);
@@ -264,7 +264,7 @@ impl EntryLog {
     }
 
     /// Writes the buffer to the page cache.
-    pub fn write(&mut self) -> io::Result<()> {
+    pub(crate) fn write(&mut self) -> io::Result<()> {
         if self.has_torn_tail {
             // Otherwise the stale tail could be read as entries once new writes reach it.
             self.file.set_len(self.len)?;
@@ -284,7 +284,7 @@ impl EntryLog {
     }
 
     /// Syncs everything written so far.
-    pub fn sync(&mut self) -> io::Result<()> {
+    pub(crate) fn sync(&mut self) -> io::Result<()> {
         let sync = self.begin_sync();
         sync.run()?;
         self.synced(&sync)
@@ -303,7 +303,7 @@ impl EntryLog {
     }
 
     /// Completes a sync. If the file was replaced since, the new one is already synced.
-    pub fn synced(&mut self, sync: &EntrySync) -> io::Result<()> {
+    pub(crate) fn synced(&mut self, sync: &EntrySync) -> io::Result<()> {
         self.syncs += 1;
         self.found_unsynced = false;
         if self.dir_entry_unsynced && !sync.dirs.is_empty() {
@@ -329,18 +329,19 @@ impl EntryLog {
     }
 
     /// Returns the number of syncs since the file was opened.
-    pub fn syncs(&self) -> u64 {
+    #[cfg(test)]
+    pub(crate) fn syncs(&self) -> u64 {
         self.syncs
     }
 
     /// Whether the file exceeds both `bytes_max` and twice its initial size. Without the latter, a long tail would be
     /// rewritten for every group.
-    pub fn is_large(&self, bytes_max: u64) -> bool {
+    pub(crate) fn is_large(&self, bytes_max: u64) -> bool {
         self.len > bytes_max.max(2 * self.initial_len)
     }
 
     /// Starts a new file at `marker`, with the entries after it. The metadata log must be synced up to the marker.
-    pub fn replace(&mut self, marker: &Marker, entries: &[Entry]) -> io::Result<()> {
+    pub(crate) fn replace(&mut self, marker: &Marker, entries: &[Entry]) -> io::Result<()> {
         let name = file_name(marker.index);
         let part = self.dir.join(format!("{}{PARTIAL_SUFFIX}", name.strip_suffix(SUFFIX).unwrap_or(&name)));
         let file = self.storage.open(&part, OpenMode::Create)?;

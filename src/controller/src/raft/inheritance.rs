@@ -28,9 +28,9 @@ use std::sync::Arc;
 /// follow.
 const OFFSET_BITS: u32 = 36;
 /// The highest end offset of a log that can be inherited.
-pub const END_OFFSET_MAX: i64 = (1 << (OFFSET_BITS - 1)) - 1;
+pub(crate) const END_OFFSET_MAX: i64 = (1 << (OFFSET_BITS - 1)) - 1;
 /// The highest last epoch of a log that can be inherited.
-pub const EPOCH_MAX: i32 = (1 << (63 - OFFSET_BITS)) - 2;
+pub(crate) const EPOCH_MAX: i32 = (1 << (63 - OFFSET_BITS)) - 2;
 /// How far raft's terms start above the last epoch that a voter knows. An absent voter or a broker may know later
 /// epochs, and `quorum-state` may have been removed. No number may be both a Kafka epoch and a raft term.
 pub(crate) const EPOCH_MARGIN: u64 = 100;
@@ -38,7 +38,7 @@ pub(crate) const EPOCH_MARGIN: u64 = 100;
 const FILE_NAME: &str = "ottla-inheritance";
 
 /// Encodes the end of an inherited log as a raft index.
-pub fn index_of(end: SnapshotId) -> Result<u64, RecoveryError> {
+pub(crate) fn index_of(end: SnapshotId) -> Result<u64, RecoveryError> {
     if !(0..=END_OFFSET_MAX).contains(&end.end_offset) || !(0..=EPOCH_MAX).contains(&end.epoch) {
         return Err(RecoveryError::TooLongToInherit(end));
     }
@@ -67,7 +67,7 @@ pub(crate) fn marker_after(snapshot: &PeerSnapshot, id: SnapshotId, own: Marker)
 
 /// Restarts the metadata log and the entry log after the leader's snapshot. It is safe to repeat after a crash at any
 /// point.
-pub fn finish(
+pub(crate) fn finish(
     storage: &dyn Storage,
     dir: &Path,
     (log, entry_log): (&mut dyn MetadataLog, &mut EntryLog),
@@ -90,7 +90,7 @@ pub fn finish(
 }
 
 /// Completes a replacement that was interrupted after [`begin`].
-pub fn resume(
+pub(crate) fn resume(
     storage: &Arc<dyn Storage>,
     dir: &Path,
     log: &mut dyn MetadataLog,

@@ -270,7 +270,7 @@ impl std::fmt::Debug for RaftNode {
 
 impl RaftNode {
     /// Creates a voter from its recovered state.
-    pub fn new(
+    pub(crate) fn new(
         storage: Arc<dyn Storage>,
         dir: PathBuf,
         log: Box<dyn MetadataLog>,
@@ -375,12 +375,13 @@ impl RaftNode {
     }
 
     /// Offset of the next proposal's first record. Valid only on the leader.
-    pub fn next_offset(&self) -> i64 {
+    pub(crate) fn next_offset(&self) -> i64 {
         self.proposed_end
     }
 
     /// How often the entry log was synced.
-    pub fn syncs(&self) -> u64 {
+    #[cfg(test)]
+    pub(crate) fn syncs(&self) -> u64 {
         self.entry_log.syncs()
     }
 
@@ -425,7 +426,7 @@ impl RaftNode {
     }
 
     /// Proposes a finished batch at `next_offset`. Returns `Ok(false)` if this node is not the leader.
-    pub fn propose(&mut self, batch: &Bytes) -> Result<bool, RaftError> {
+    pub(crate) fn propose(&mut self, batch: &Bytes) -> Result<bool, RaftError> {
         self.check()?;
         let header = BatchHeader::parse(batch).map_err(BatchCodecError::from)?;
         if header.base_offset != self.proposed_end {
@@ -470,7 +471,7 @@ impl RaftNode {
 
     /// Returns the batches that raft holds and the metadata log does not, oldest first. A new leader replays them on
     /// top of the committed state, before it proposes anything.
-    pub fn held(&self) -> Result<Vec<Bytes>, RaftError> {
+    pub(crate) fn held(&self) -> Result<Vec<Bytes>, RaftError> {
         if self.has(Bug::DecidesEarly) { Ok(Vec::new()) } else { self.unapplied() }
     }
 
@@ -559,7 +560,7 @@ impl RaftNode {
     }
 
     /// Syncs everything for a clean shutdown.
-    pub fn close(&mut self, now: Now) -> Result<(), RaftError> {
+    pub(crate) fn close(&mut self, now: Now) -> Result<(), RaftError> {
         self.check()?;
         self.entry_log.write()?;
         if self.unsynced.is_any() {

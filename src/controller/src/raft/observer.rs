@@ -185,7 +185,7 @@ impl Observer {
     }
 
     /// Requires the last batch to be confirmed again: the leader has changed, or may have started over.
-    pub fn doubt(&mut self) {
+    pub(crate) fn doubt(&mut self) {
         self.needs_confirmation = true;
     }
 
@@ -194,7 +194,7 @@ impl Observer {
     }
 
     /// Returns the next fetch for the leader of `leader_epoch`.
-    pub fn question(&self, leader_epoch: i32) -> ObserverFetch {
+    pub(crate) fn question(&self, leader_epoch: i32) -> ObserverFetch {
         let (offset, last_epoch) =
             self.unconfirmed_batch().map_or(self.position(), |own| (own.header.base_offset, own.epoch_before));
         ObserverFetch { leader_epoch, offset, last_epoch: last_epoch.unwrap_or(0), high_watermark: self.high_watermark }
@@ -209,7 +209,7 @@ impl Observer {
     }
 
     /// Returns the voters, if the log records them.
-    pub fn voters(&self) -> &VoterSet {
+    pub(crate) fn voters(&self) -> &VoterSet {
         &self.control.voters
     }
 
@@ -220,7 +220,7 @@ impl Observer {
 
     /// Appends fetched batches, and replays everything that is committed by now. `high_watermark` is −1 from a leader
     /// that has committed nothing yet.
-    pub fn on_fetched(
+    pub(crate) fn on_fetched(
         &mut self,
         leader_epoch: i32,
         records: &Bytes,
@@ -352,7 +352,7 @@ impl Observer {
     }
 
     /// Returns the image and its changes, if there are any since the last call.
-    pub fn publish(&mut self) -> Option<(Arc<MetadataImage>, Changes)> {
+    pub(crate) fn publish(&mut self) -> Option<(Arc<MetadataImage>, Changes)> {
         if !self.has_caught_up || !self.is_new && self.replayed_end() == self.published.last_offset() + 1 {
             return None;
         }
@@ -365,7 +365,7 @@ impl Observer {
     }
 
     /// Closes the log for a clean shutdown.
-    pub fn close(&mut self, now: Now) -> Result<(), ObserverError> {
+    pub(crate) fn close(&mut self, now: Now) -> Result<(), ObserverError> {
         Ok(self.log.close(now)?)
     }
 }

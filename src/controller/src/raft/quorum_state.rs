@@ -40,7 +40,7 @@ impl QuorumState {
 
     /// Returns one line of JSON as Kafka writes it. `data_version` is 1 if the voters are in the log (`kraft.version`
     /// 1).
-    pub fn to_json(&self, data_version: i16) -> String {
+    pub(crate) fn to_json(&self, data_version: i16) -> String {
         let leader = self.leader_id;
         let epoch = self.leader_epoch;
         let voted = self.voted_id;

@@ -147,7 +147,7 @@ impl Replayed {
     }
 
     /// The state that a snapshot holds, without the ISR history.
-    pub fn of_checkpoint(id: SnapshotId, content: &Checkpoint) -> Result<Replayed, RecoveryError> {
+    pub(crate) fn of_checkpoint(id: SnapshotId, content: &Checkpoint) -> Result<Replayed, RecoveryError> {
         if !(0..=MAX_OFFSET).contains(&id.end_offset) {
             return Err(RecoveryError::SnapshotOutOfRange(id.end_offset));
         }
@@ -195,7 +195,7 @@ pub struct Recovery {
 }
 
 /// Reads the last snapshot and the log after it.
-pub fn replay(
+pub(crate) fn replay(
     storage: &dyn Storage,
     dir: &Path,
     log: &mut dyn MetadataLog,
@@ -288,7 +288,7 @@ impl Identity {
 
 /// Reads a metadata directory. `static_voters` are those of the configuration, for a quorum whose log has none.
 /// `incarnation` identifies this voter if the directory is a new one.
-pub fn recover(
+pub(crate) fn recover(
     storage: Arc<dyn Storage>,
     dir: &Path,
     log: &mut dyn MetadataLog,

@@ -98,7 +98,7 @@ pub enum ObserverFetchResult {
 
 impl ServedLog {
     /// Returns the leader's id, or −1 if none is known or the controller thread is stalled at `mono_ms`.
-    pub fn leader_id(&self, mono_ms: u64) -> i32 {
+    pub(crate) fn leader_id(&self, mono_ms: u64) -> i32 {
         let silence_ms = mono_ms.saturating_sub(self.last_poll.last_ms());
         if self.silence_ms_max.is_some_and(|max| silence_ms > max) { -1 } else { self.leader_id }
     }

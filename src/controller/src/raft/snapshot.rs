@@ -25,13 +25,13 @@ pub fn pack(id: SnapshotId, checkpoint: &[u8]) -> Bytes {
 }
 
 /// Reads only the id.
-pub fn id_of(data: &[u8]) -> Option<SnapshotId> {
+pub(crate) fn id_of(data: &[u8]) -> Option<SnapshotId> {
     let r = &mut Reader::new(data);
     Some(SnapshotId { end_offset: r.get_i64().ok()?, epoch: r.get_i32().ok()? })
 }
 
 /// Decodes and replays a snapshot.
-pub fn unpack(data: &Bytes) -> Result<Received, RecoveryError> {
+pub(crate) fn unpack(data: &Bytes) -> Result<Received, RecoveryError> {
     let corrupt = |name: &str, error| RecoveryError::Checkpoint { name: name.to_owned(), error };
     let id = id_of(data).filter(|id| id.end_offset > 0).ok_or_else(|| corrupt("", CheckpointError::NoHeader))?;
     let checkpoint = data.slice(12..);

@@ -42,7 +42,7 @@ pub(crate) fn batch_of(entry: &Entry) -> Option<&bytes::Bytes> {
 
 impl Store {
     /// Builds the store from recovered state. `conf` is the voter configuration after the applied entries.
-    pub fn new(marker: Marker, vote: Vote, entries: Vec<Entry>, conf: ConfState) -> Store {
+    pub(crate) fn new(marker: Marker, vote: Vote, entries: Vec<Entry>, conf: ConfState) -> Store {
         let wants_snapshot = Cell::new(false);
         let mut store = Store { marker, entries: VecDeque::new(), vote, conf, snapshot: None, wants_snapshot };
         store.append(entries);
@@ -50,7 +50,7 @@ impl Store {
     }
 
     /// Appends entries; each replaces those from its index on.
-    pub fn append(&mut self, entries: Vec<Entry>) {
+    pub(crate) fn append(&mut self, entries: Vec<Entry>) {
         for entry in entries {
             let keep = entry.index.saturating_sub(self.marker.index + 1);
             self.entries.truncate(usize::try_from(keep).unwrap_or(usize::MAX));
@@ -68,7 +68,7 @@ impl Store {
         self.vote = vote;
     }
 
-    pub fn vote(&self) -> Vote {
+    pub(crate) fn vote(&self) -> Vote {
         self.vote
     }
 
@@ -78,12 +78,12 @@ impl Store {
     }
 
     /// Where the entries begin.
-    pub fn marker(&self) -> &Marker {
+    pub(crate) fn marker(&self) -> &Marker {
         &self.marker
     }
 
     /// End of the metadata log once all entries are applied.
-    pub fn end_offset(&self) -> i64 {
+    pub(crate) fn end_offset(&self) -> i64 {
         self.entries.back().map_or(self.marker.end_offset, |stored| stored.end_offset)
     }
 
@@ -106,12 +106,12 @@ impl Store {
     }
 
     /// Returns an entry, unless it has been compacted.
-    pub fn entry(&self, index: u64) -> Option<&Entry> {
+    pub(crate) fn entry(&self, index: u64) -> Option<&Entry> {
         self.get(index).map(|stored| &stored.entry)
     }
 
     /// Entries after `index`.
-    pub fn after(&self, index: u64) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn after(&self, index: u64) -> impl Iterator<Item = &Entry> {
         self.entries.iter().map(|stored| &stored.entry).filter(move |entry| entry.index > index)
     }
 
@@ -137,12 +137,12 @@ impl Store {
     }
 
     /// Returns the index of the last entry.
-    pub fn last(&self) -> u64 {
+    pub(crate) fn last(&self) -> u64 {
         self.marker.index + self.entries.len() as u64
     }
 
     /// Drops the entries up to and including `marker.index`.
-    pub fn compact(&mut self, marker: Marker) {
+    pub(crate) fn compact(&mut self, marker: Marker) {
         let gone = marker.index.saturating_sub(self.marker.index);
         let gone = usize::try_from(gone).unwrap_or(usize::MAX).min(self.entries.len());
         self.entries.drain(..gone);
@@ -152,7 +152,7 @@ impl Store {
     }
 
     /// Drops all entries, and restarts after a snapshot.
-    pub fn restore(&mut self, marker: Marker) {
+    pub(crate) fn restore(&mut self, marker: Marker) {
         self.entries.clear();
         self.vote = marker.vote;
         self.marker = marker;
@@ -160,7 +160,7 @@ impl Store {
     }
 
     /// Whether raft-rs waits for a snapshot.
-    pub fn wants_snapshot(&self) -> bool {
+    pub(crate) fn wants_snapshot(&self) -> bool {
         self.wants_snapshot.get()
     }
 
@@ -170,7 +170,7 @@ impl Store {
     }
 
     /// Stores a snapshot for raft-rs to send, until compaction makes it obsolete.
-    pub fn offer(&mut self, snapshot: Snapshot) {
+    pub(crate) fn offer(&mut self, snapshot: Snapshot) {
         self.snapshot = Some(snapshot);
         self.wants_snapshot.set(false);
     }

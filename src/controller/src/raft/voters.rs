@@ -69,7 +69,7 @@ impl VoterSet {
     }
 
     /// Whether a node with this directory votes. Where the voters are not in the log, any directory of the node does.
-    pub fn is_voter(&self, id: i32, directory_id: Uuid) -> bool {
+    pub(crate) fn is_voter(&self, id: i32, directory_id: Uuid) -> bool {
         self.get(id).is_some_and(|voter| voter.directory_id.is_nil() || voter.directory_id == directory_id)
     }
 
@@ -95,7 +95,7 @@ impl VoterSet {
         self.voters.len() == 1 && self.get(id).is_some()
     }
 
-    pub fn from_record(record: &VotersRecord) -> VoterSet {
+    pub(crate) fn from_record(record: &VotersRecord) -> VoterSet {
         VoterSet::new(record.voters.iter().map(|v| Voter {
             id: v.voter_id,
             directory_id: v.voter_directory_id,
@@ -107,7 +107,7 @@ impl VoterSet {
         }))
     }
 
-    pub fn to_record(&self) -> VotersRecord {
+    pub(crate) fn to_record(&self) -> VotersRecord {
         VotersRecord {
             version: 0,
             voters: self
@@ -150,7 +150,7 @@ impl Default for ControlState {
 
 impl ControlState {
     /// Applies the control record at `offset`.
-    pub fn replay(&mut self, offset: i64, record: &ControlRecord) {
+    pub(crate) fn replay(&mut self, offset: i64, record: &ControlRecord) {
         match record {
             ControlRecord::KRaftVersion(version) => self.kraft_version = version.k_raft_version,
             ControlRecord::KRaftVoters(voters) => {

@@ -22,7 +22,7 @@ const EMPTY: &str = "Empty key";
 const DEFAULT_ITERATIONS: i32 = 4_096;
 
 /// Returns one credential record for each argument.
-pub fn parse(arguments: &[String], rng: &mut Rng) -> Result<Vec<VersionedRecord>, Rejected> {
+pub(crate) fn parse(arguments: &[String], rng: &mut Rng) -> Result<Vec<VersionedRecord>, Rejected> {
     arguments.iter().map(|argument| Ok(VersionedRecord::new(record(argument, rng)?, 0))).collect()
 }
 

@@ -286,7 +286,7 @@ fn changing_min_isr_keeps_the_elr_of_a_leaderless_partition() {
     for (min_isr_value, eligible) in [("1", &[][..]), ("3", &[1])] {
         let mut fixture = Fixture::with_topic(&[1, 2, 3], 2);
         [3, 2, 1].into_iter().for_each(|id| fixture.stop(id));
-        let ops = [(configs::MIN_INSYNC_REPLICAS, OpType::Set, Some(min_isr_value))];
+        let ops = [(crate::config_schema::MIN_INSYNC_REPLICAS, OpType::Set, Some(min_isr_value))];
         assert_eq!(alter(&mut fixture, ConfigResource::topic("t"), &ops), ApiError::NONE);
         assert_eq!(fixture.partition().elr, [1, 2]);
         fixture.come_back(2, true);

@@ -15,7 +15,7 @@ use ottla_base::ids::Uuid;
 use ottla_storage::log::{Producer, TxnCheck};
 
 /// `JoinGroupRequest.UNKNOWN_MEMBER_ID`: "I have none yet".
-pub const UNKNOWN_MEMBER_ID: &str = "";
+pub(crate) const UNKNOWN_MEMBER_ID: &str = "";
 /// `OffsetFetchResponse.INVALID_OFFSET`: nothing is committed.
 pub const INVALID_OFFSET: i64 = -1;
 /// `OffsetCommitRequest.DEFAULT_RETENTION_TIME`: the broker's own retention.

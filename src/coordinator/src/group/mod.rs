@@ -40,8 +40,8 @@ mod types;
 mod tests;
 
 pub use api::{GroupRequest, GroupResponse, Requester};
-pub use classic::{ClassicGroup, ClassicGroupMember, ClassicGroupState};
 pub(crate) use classic::CONSUMER_PROTOCOL_TYPE;
+pub use classic::{ClassicGroup, ClassicGroupMember, ClassicGroupState};
 pub use config::GroupConfig;
 pub use events::{AppendCompletion, Deadline, TimerKey, TimerTask};
 pub use expected_members::ExpectedMembers;

@@ -96,7 +96,7 @@ impl CoordinatorRecord {
 }
 
 /// The record of a committed offset.
-pub fn offset_commit(group: &str, topic: &str, partition: i32, offset: &OffsetAndMetadata) -> CoordinatorRecord {
+pub(crate) fn offset_commit(group: &str, topic: &str, partition: i32, offset: &OffsetAndMetadata) -> CoordinatorRecord {
     let version = match offset.expire_timestamp_ms {
         Some(_) => OFFSET_COMMIT_VALUE_VERSION_WITH_EXPIRY,
         None => OFFSET_COMMIT_VALUE_VERSION,

@@ -7,7 +7,7 @@ use super::api::{StateBatch, UNINITIALIZED_START_OFFSET};
 use std::borrow::Cow;
 
 /// Merges both lists in order, from `start_offset` on. It takes linear time if each of them is sorted.
-pub fn combine(so_far: &[StateBatch], new: &[StateBatch], start_offset: i64) -> Vec<StateBatch> {
+pub(crate) fn combine(so_far: &[StateBatch], new: &[StateBatch], start_offset: i64) -> Vec<StateBatch> {
     let from = if start_offset == UNINITIALIZED_START_OFFSET { i64::MIN } else { start_offset };
     overlay(&in_order(so_far), &in_order(new), from)
 }

@@ -19,7 +19,10 @@ mod rules;
 #[cfg(test)]
 mod tests;
 
-pub use api::{Operation, OperationOutcome, Prune, SharePartitionKey, ShareState, ShareStateRequest, ShareStateResponse, StateBatch, StateSummary, StateUpdate, UNINITIALIZED_START_OFFSET};
+pub use api::{
+    Operation, OperationOutcome, Prune, SharePartitionKey, ShareState, ShareStateRequest, ShareStateResponse,
+    StateBatch, StateSummary, StateUpdate, UNINITIALIZED_START_OFFSET,
+};
 
 use super::memory::{Held, Memory};
 use super::meter::Meter;
@@ -112,7 +115,7 @@ impl ShareCoordinator {
     }
 
     /// Iterates over the latest state of all share partitions, including uncommitted changes.
-    pub fn partitions(&self) -> impl Iterator<Item = (&SharePartitionKey, &Snapshot)> {
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = (&SharePartitionKey, &Snapshot)> {
         self.partitions.iter().map(|(key, kept)| (key, &kept.state))
     }
 

@@ -48,12 +48,12 @@ impl Given {
     }
 
     /// Returns the value of a numeric option, which the parser has already validated.
-    pub fn number<T: FromStr>(&self, flag: &str) -> Option<T> {
+    pub(crate) fn number<T: FromStr>(&self, flag: &str) -> Option<T> {
         self.value(flag)?.parse().ok()
     }
 
     /// Creates a usage error in the same format as the parser's own errors.
-    pub fn wrong(&self, sentence: impl Into<String>) -> Stop {
+    pub(crate) fn wrong(&self, sentence: impl Into<String>) -> Stop {
         Stop::Wrong(self.complaint(sentence.into()))
     }
 

@@ -23,7 +23,7 @@ pub enum Hosts {
 }
 
 impl Hosts {
-    pub fn of(text: &str) -> Hosts {
+    pub(crate) fn of(text: &str) -> Hosts {
         match text.parse::<IpAddr>() {
             _ if text == WILDCARD => Hosts::All,
             Ok(address) if java_text(address) == text => {
@@ -61,7 +61,7 @@ impl Hosts {
     }
 
     /// Whether `address` is one of these hosts. It must not be an IPv4-mapped IPv6 address.
-    pub fn contains(self, address: IpAddr) -> bool {
+    pub(crate) fn contains(self, address: IpAddr) -> bool {
         match (self, address) {
             (Hosts::All, _) => true,
             (Hosts::Range(IpAddr::V4(own), bits), IpAddr::V4(other)) => {

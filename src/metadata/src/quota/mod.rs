@@ -14,8 +14,8 @@ mod replication;
 mod stats;
 
 pub use replication::{ReplicationQuota, ThrottledReplicas};
-pub use stats::{Rate, Windows};
 pub(crate) use stats::TokenBucket;
+pub use stats::{Rate, Windows};
 
 use ottla_base::sync::lock;
 use std::collections::BTreeMap;
@@ -141,7 +141,8 @@ impl ClientQuotas {
     }
 
     /// The limit of a client; `None` when it has none.
-    pub fn limit(&self, user: &str, client_id: Option<&str>) -> Option<f64> {
+    #[cfg(test)]
+    pub(crate) fn limit(&self, user: &str, client_id: Option<&str>) -> Option<f64> {
         if !self.is_enabled() {
             return None;
         }
@@ -159,18 +160,21 @@ impl ClientQuotas {
 
     /// Records `value` and returns the throttle time in milliseconds (`recordAndGetThrottleTimeMs`). Mutations are only
     /// counted while there are tokens.
-    pub fn record(&mut self, user: &str, client_id: Option<&str>, value: f64, now_ms: u64) -> i32 {
+    #[cfg(test)]
+    pub(crate) fn record(&mut self, user: &str, client_id: Option<&str>, value: f64, now_ms: u64) -> i32 {
         self.count(user, client_id, Usage::Record(value), now_ms)
     }
 
     /// Records `value` even if no tokens are left, and returns the throttle time in milliseconds
     /// (`PermissiveControllerMutationQuota`).
-    pub fn record_permissively(&mut self, user: &str, client_id: Option<&str>, value: f64, now_ms: u64) -> i32 {
+    #[cfg(test)]
+    pub(crate) fn record_permissively(&mut self, user: &str, client_id: Option<&str>, value: f64, now_ms: u64) -> i32 {
         self.count(user, client_id, Usage::RecordPermissively(value), now_ms)
     }
 
     /// Takes back what was counted (`unrecordQuotaSensor`).
-    pub fn unrecord(&mut self, user: &str, client_id: Option<&str>, value: f64, now_ms: u64) {
+    #[cfg(test)]
+    pub(crate) fn unrecord(&mut self, user: &str, client_id: Option<&str>, value: f64, now_ms: u64) {
         self.record_permissively(user, client_id, -value, now_ms);
     }
 

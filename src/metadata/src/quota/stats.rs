@@ -69,7 +69,7 @@ impl Rate {
     }
 
     /// Returns the current rate per second.
-    pub fn measure(&mut self, now_ms: u64, windows: Windows) -> f64 {
+    pub(crate) fn measure(&mut self, now_ms: u64, windows: Windows) -> f64 {
         self.purge(now_ms, windows);
         let total = self.samples.iter().fold(0.0, |total, sample| total + sample.value);
         total / (self.window_size_ms(now_ms, windows) as f64 / 1_000.0)

@@ -127,12 +127,6 @@ impl BatchBuilder {
         self
     }
 
-    /// Overrides the base timestamp, which defaults to the first record's. Call this before adding records.
-    pub(crate) fn base_timestamp(&mut self, wall_ms: i64) -> &mut BatchBuilder {
-        self.base_timestamp = Some(wall_ms);
-        self
-    }
-
     /// Overrides the last offset, which defaults to the last record's. Compaction uses this to preserve it.
     pub fn last_offset(&mut self, offset: i64) -> &mut BatchBuilder {
         self.last_offset = Some(offset);

@@ -5,9 +5,8 @@
 //! header whose maxTimestamp is wrong, needs a new CRC over the batch.
 
 use super::{
-    ATTRIBUTES_OFFSET, BASE_OFFSET_OFFSET, BatchError, BatchHeader, CRC_OFFSET, LENGTH_OFFSET, MAGIC_OFFSET,
-    MAX_TIMESTAMP_OFFSET, PARTITION_LEADER_EPOCH_OFFSET, PRODUCER_ID_OFFSET, RECORD_BATCH_OVERHEAD,
-    TIMESTAMP_TYPE_MASK, TimestampType,
+    ATTRIBUTES_OFFSET, BASE_OFFSET_OFFSET, BatchError, BatchHeader, CRC_OFFSET, LENGTH_OFFSET, MAX_TIMESTAMP_OFFSET,
+    PRODUCER_ID_OFFSET, RECORD_BATCH_OVERHEAD, TIMESTAMP_TYPE_MASK, TimestampType,
 };
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -39,8 +38,9 @@ impl BatchPatch {
     }
 
     /// Sets the leader epoch.
-    pub fn partition_leader_epoch(&mut self, epoch: i32) -> &mut BatchPatch {
-        self.header[PARTITION_LEADER_EPOCH_OFFSET..MAGIC_OFFSET].copy_from_slice(&epoch.to_be_bytes());
+    #[cfg(test)]
+    pub(crate) fn partition_leader_epoch(&mut self, epoch: i32) -> &mut BatchPatch {
+        self.header[super::PARTITION_LEADER_EPOCH_OFFSET..super::MAGIC_OFFSET].copy_from_slice(&epoch.to_be_bytes());
         self
     }
 
@@ -68,11 +68,6 @@ impl BatchPatch {
         let crc = crc32c::crc32c_append(crc32c::crc32c(&self.header[ATTRIBUTES_OFFSET..]), payload);
         self.header[CRC_OFFSET..ATTRIBUTES_OFFSET].copy_from_slice(&crc.to_be_bytes());
         self
-    }
-
-    /// The new header's bytes; the batch's bytes from 61 on follow unchanged.
-    pub fn header_bytes(&self) -> &[u8; RECORD_BATCH_OVERHEAD] {
-        &self.header
     }
 
     /// The new header.

@@ -44,7 +44,7 @@ impl<'a> RecordView<'a> {
     }
 
     /// The record's metadata, without its contents.
-    pub fn meta(&self) -> RecordMeta {
+    pub(crate) fn meta(&self) -> RecordMeta {
         let size = |bytes: Option<&[u8]>| bytes.map_or(-1, |b| b.len() as i32);
         RecordMeta {
             timestamp_delta: self.timestamp_delta,

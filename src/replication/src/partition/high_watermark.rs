@@ -21,7 +21,8 @@ impl<P, F: FetchWait> Partition<P, F> {
     }
 
     /// Returns the number of parked fetches, including those that have already completed.
-    pub fn waiters(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn waiters(&self) -> usize {
         self.waiters.len()
     }
 

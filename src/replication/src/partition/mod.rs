@@ -330,7 +330,8 @@ impl<P, F: FetchWait> Partition<P, F> {
     }
 
     /// The broker that leads as far as this replica knows.
-    pub fn leader(&self) -> Option<i32> {
+    #[cfg(test)]
+    pub(crate) fn leader(&self) -> Option<i32> {
         match &self.role {
             Role::Leader(_) => Some(self.local_id),
             Role::Follower { leader, .. } => Some(*leader),

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The default of `replica.lag.time.max.ms`.
-pub const LAG_MS_MAX: u64 = 30_000;
+pub(crate) const LAG_MS_MAX: u64 = 30_000;
 
 /// The state of the other brokers, shared by all partitions of a node.
 #[derive(Debug)]

@@ -6,8 +6,8 @@ use super::{FetchWait, Partition, Role};
 use ottla_metadata::partition::{LeaderRecoveryState, NO_LEADER, PartitionRegistration};
 use ottla_storage::log::IsrMembership;
 
-pub use ottla_metadata::log_report::{LogEnd, LogReport, LogReports};
 pub(crate) use ottla_metadata::log_report::{EPOCHS_MAX, REPORTS_MAX};
+pub use ottla_metadata::log_report::{LogEnd, LogReport, LogReports};
 
 /// This replica's status in the partition's metadata.
 #[derive(Clone, Copy, Debug, Default)]

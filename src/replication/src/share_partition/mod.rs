@@ -97,7 +97,7 @@ impl SharePartition {
     }
 
     /// The share-partition start offset: all records below it are acknowledged or archived.
-    pub fn start_offset(&self) -> i64 {
+    pub(crate) fn start_offset(&self) -> i64 {
         self.in_flight.start()
     }
 

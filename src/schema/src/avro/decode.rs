@@ -48,7 +48,13 @@ enum DecodeError {
 // Each level of the recursion keeps several results on the stack.
 const _: () = assert!(size_of::<DecodeError>() <= 24);
 
-pub(super) fn record(types: &Types, root: Id, payload: &[u8], style: Style, extent: Extent) -> Result<DecodedText, Invalid> {
+pub(super) fn record(
+    types: &Types,
+    root: Id,
+    payload: &[u8],
+    style: Style,
+    extent: Extent,
+) -> Result<DecodedText, Invalid> {
     let memory = Memory::default();
     let mut decoder = Decoder { types, style, extent, rest: payload, field: None, out: String::new(), memory };
     let decoded = match types[root].kind {

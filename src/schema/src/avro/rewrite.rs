@@ -5,7 +5,12 @@ use super::types::{Id, Kind, Primitive, Type, Types};
 use crate::rewrite::{self, NANOS_PER_SECOND, Rewriter, SECONDS_PER_DAY, Unreadable};
 use crate::{DEPTH_MAX, Work, zigzag};
 
-pub(super) fn record(types: &Types, root: Id, payload: &[u8], rewriter: &mut dyn Rewriter) -> Result<Vec<u8>, Unreadable> {
+pub(super) fn record(
+    types: &Types,
+    root: Id,
+    payload: &[u8],
+    rewriter: &mut dyn Rewriter,
+) -> Result<Vec<u8>, Unreadable> {
     let out = Vec::with_capacity(payload.len());
     let mut walker = Walker { types, rewriter, rest: payload, out, work: Work::default() };
     // Confluent's serializers write the bytes of this schema without their length.

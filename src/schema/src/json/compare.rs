@@ -274,7 +274,11 @@ impl<'a> Pair<'a, '_> {
     }
 
     /// Claims that the reader's node accepts the current value, given that the writer's nodes in `more` also apply.
-    pub(crate) fn accepts_here(&mut self, reader: Id, more: impl IntoIterator<Item = Id>) -> Result<Claim<'a>, Invalid> {
+    pub(crate) fn accepts_here(
+        &mut self,
+        reader: Id,
+        more: impl IntoIterator<Item = Id>,
+    ) -> Result<Claim<'a>, Invalid> {
         Ok(Claim::Goal(self.goal_here(reader, more)?))
     }
 

@@ -90,7 +90,14 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    pub(crate) fn reject_field(&mut self, rule: &'static str, message: &Message, number: i32, field: &Field, text: &str) {
+    pub(crate) fn reject_field(
+        &mut self,
+        rule: &'static str,
+        message: &Message,
+        number: i32,
+        field: &Field,
+        text: &str,
+    ) {
         let path = format!("{}.{}", message.name, field.name);
         self.reject(rule, &path, format!("the field '{path}' (number {number}) {text}"));
     }

@@ -10,7 +10,12 @@ use super::tokens::{is_identifier, is_package_part};
 use super::{EDITIONS, NAME_BYTES_MAX, indexes, options, rules};
 use crate::Invalid;
 
-pub(super) fn file(pool: &mut Pool, file: &mut FileDescriptorProto, index: usize, visible: Files) -> Result<(), Invalid> {
+pub(super) fn file(
+    pool: &mut Pool,
+    file: &mut FileDescriptorProto,
+    index: usize,
+    visible: Files,
+) -> Result<(), Invalid> {
     let is_proto3 = match file.syntax() {
         "" | "proto2" => false,
         "proto3" => true,

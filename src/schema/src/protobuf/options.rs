@@ -134,7 +134,12 @@ fn encoded_word(pool: &Pool, field: &Field, word: &str) -> Option<Raw<'static>> 
 }
 
 /// Decodes the standard options and those that `pool` declares, in the order of their numbers.
-pub(super) fn decode(pool: &Pool, holder: &str, bytes: &[u8], work: &mut Work) -> Result<Vec<UninterpretedOption>, Invalid> {
+pub(super) fn decode(
+    pool: &Pool,
+    holder: &str,
+    bytes: &[u8],
+    work: &mut Work,
+) -> Result<Vec<UninterpretedOption>, Invalid> {
     let mut options = Vec::new();
     for (pool, is_extension) in [(well_known::descriptors(), false), (pool, true)] {
         let Some(message) = pool.message(holder) else { continue };

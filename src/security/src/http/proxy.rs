@@ -62,7 +62,7 @@ impl Proxies {
     }
 
     /// Returns the proxy for `url`, or `None` for a direct connection.
-    pub fn of(&self, url: &Url) -> Result<Option<&Url>, String> {
+    pub(crate) fn of(&self, url: &Url) -> Result<Option<&Url>, String> {
         let choice = if url.scheme() == "https" { &self.https } else { &self.http };
         let Some(choice) = choice else { return Ok(None) };
         let host = format!("http://{}", url.host_str().unwrap_or_default());

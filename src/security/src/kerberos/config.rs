@@ -61,6 +61,7 @@ impl Config {
     }
 
     /// Parses the contents of a `krb5.conf` file.
+    #[cfg(test)]
     pub(crate) fn parse(text: &str) -> Result<Config> {
         let mut config = Config { source: "krb5.conf".into(), ..Config::default() };
         config.profile.add(&config.source, text)?;

@@ -95,7 +95,8 @@ impl<'a> Kubernetes<'a> {
     }
 
     /// The values of a Secret, decoded. `path` is `NAMESPACE/NAME`, or `NAME` in the pod's own namespace.
-    pub fn secret(&self, path: &str) -> Result<ObjectData> {
+    #[cfg(test)]
+    pub(crate) fn secret(&self, path: &str) -> Result<ObjectData> {
         self.object(ObjectKind::Secret, path)
     }
 

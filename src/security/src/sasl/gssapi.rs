@@ -89,7 +89,12 @@ impl Listener {
         self.keytab.refresh()
     }
 
-    pub(super) fn step(&self, login: &mut Login, token: &[u8], wall_ms: i64) -> std::result::Result<Step, LoginFailure> {
+    pub(super) fn step(
+        &self,
+        login: &mut Login,
+        token: &[u8],
+        wall_ms: i64,
+    ) -> std::result::Result<Step, LoginFailure> {
         let keytab = self.keytab.current();
         let service = Service {
             name: login.service.get_or_insert_with(|| self.own.principal_for(token, &keytab)),

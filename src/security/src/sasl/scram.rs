@@ -115,7 +115,12 @@ pub(super) fn challenge(
 
 impl Challenged {
     /// Verifies the client-final message. The credential is looked up again, since it may have been deleted meanwhile.
-    pub(super) fn finish(self, last: &str, accounts: &dyn Accounts, strictness: Strictness) -> Result<Step, LoginFailure> {
+    pub(super) fn finish(
+        self,
+        last: &str,
+        accounts: &dyn Accounts,
+        strictness: Strictness,
+    ) -> Result<Step, LoginFailure> {
         let Challenged { hash, name, is_token, client_nonce, nonce, transcript } = self;
         let read = || {
             let (without_proof, proof) = last.rsplit_once(",p=")?;

@@ -21,7 +21,12 @@ impl Identities {
     /// Selects a key as Java's PKIX key manager does. It must be issued by one of the `authorities`, if any are given.
     /// The first key that suits `role` and is currently valid is preferred. `schemes` are those that the peer can
     /// verify.
-    pub(crate) fn choose(&self, role: Role, authorities: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+    pub(crate) fn choose(
+        &self,
+        role: Role,
+        authorities: &[&[u8]],
+        schemes: &[SignatureScheme],
+    ) -> Option<Arc<CertifiedKey>> {
         let names: Vec<_> = authorities.iter().filter_map(|der| Der(der).bytes(SEQUENCE)).map(Name::of).collect();
         let is_named = |identity: &CertifiedKey| {
             // A peer that trusts the certificate directly sends its subject, not its issuer.

@@ -49,7 +49,7 @@ impl Accounts {
         !self.secret_key.is_empty()
     }
 
-    pub fn hmac(&self, token_id: &str) -> Vec<u8> {
+    pub(crate) fn hmac(&self, token_id: &str) -> Vec<u8> {
         token_hmac(&self.secret_key, token_id)
     }
 

@@ -144,7 +144,7 @@ impl Security {
 
     /// Validates `config`, which results from a request that sets or removes the settings `named`. Errors in other
     /// components are ignored, because a key store may have been replaced or removed. This call blocks.
-    pub fn check(&self, config: &BrokerConfig, named: &[String]) -> Result<(), ConfigError> {
+    pub(crate) fn check(&self, config: &BrokerConfig, named: &[String]) -> Result<(), ConfigError> {
         let names_listeners = named.iter().any(|key| key == "listeners" || key == "listener.security.protocol.map");
         let names_providers = named.iter().any(|key| key.starts_with("config.providers"));
         if !names_listeners && !names_providers && !named.iter().any(|key| is_security_setting(config, key)) {

@@ -42,7 +42,12 @@ pub(crate) enum Closing<'a> {
 }
 
 /// Runs `note` on a Produce or Fetch that has failed, and reports the request unless its tap will.
-pub(crate) fn failed_request(api: &'static Api, context: &RequestContext, reply: &Reply, note: impl FnOnce(&RequestContext)) {
+pub(crate) fn failed_request(
+    api: &'static Api,
+    context: &RequestContext,
+    reply: &Reply,
+    note: impl FnOnce(&RequestContext),
+) {
     if context.tap.is_some() {
         return note(context);
     }

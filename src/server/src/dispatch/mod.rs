@@ -208,7 +208,7 @@ where
 }
 
 /// Decodes a request that is rejected entirely, and encodes the response that `rejection` builds.
-pub fn rejected<Req: Decodable, Resp: Encodable>(
+pub(crate) fn rejected<Req: Decodable, Resp: Encodable>(
     context: &RequestContext,
     mut body: Bytes,
     rejection: impl FnOnce(Req) -> Resp,

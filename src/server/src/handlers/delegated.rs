@@ -22,7 +22,7 @@ use ottla_protocol::messages::{ApiKey, EnvelopeRequest, EnvelopeResponse};
 use ottla_protocol::repair;
 
 /// The first byte of the body. Calls of the schema registry, in the same API, begin with 0x51 or 0x52.
-pub const TAG: u8 = 0x53;
+pub(crate) const TAG: u8 = 0x53;
 
 const KEYS: [i16; 5] = [
     ApiKey::Produce as i16,

@@ -50,7 +50,7 @@ const FORWARD_EXPIRE: Forwarding = Forwarding::PerRequest {
 };
 
 /// Returns the caller, if it may deal with tokens.
-pub fn requester(context: &RequestContext) -> Result<&Principal, KafkaError> {
+pub(crate) fn requester(context: &RequestContext) -> Result<&Principal, KafkaError> {
     let caller = context.caller().filter(|caller| {
         let is_known = match context.connection.guard.protocol {
             // The forwarding broker has checked this.
@@ -80,7 +80,10 @@ fn parties(context: &RequestContext, request: &CreateDelegationTokenRequest) -> 
 }
 
 /// Makes a broker's checks before it asks the controller for a token.
-pub(crate) fn check_creation(context: &RequestContext, request: &CreateDelegationTokenRequest) -> Result<(), KafkaError> {
+pub(crate) fn check_creation(
+    context: &RequestContext,
+    request: &CreateDelegationTokenRequest,
+) -> Result<(), KafkaError> {
     let (caller, owner, renewers) = parties(context, request);
     requester(context)?;
     if owner != caller {

@@ -14,7 +14,7 @@ use ottla_metadata::acl::Operation;
 use ottla_protocol::api::PEER;
 
 /// This API is not in the registry, whose entries are advertised.
-pub static API: Api = Api {
+pub(crate) static API: Api = Api {
     key: PEER,
     name: "Peer",
     min: 0,

@@ -175,7 +175,11 @@ pub(crate) fn alter_replica_log_dirs(
     AlterReplicaLogDirsResponse::default().with_results(topics.collect())
 }
 
-pub(crate) fn elect_leaders(context: &RequestContext, request: ElectLeadersRequest, error: ApiError) -> ElectLeadersResponse {
+pub(crate) fn elect_leaders(
+    context: &RequestContext,
+    request: ElectLeadersRequest,
+    error: ApiError,
+) -> ElectLeadersResponse {
     use elect_leaders_response::{PartitionResult, ReplicaElectionResult as Topic};
     let each = PartitionResult::default().with_error_code(error.error.code()).with_error_message(own_message(&error));
     let partition = |index| each.clone().with_partition_id(index);

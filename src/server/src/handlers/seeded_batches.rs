@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The first byte of the body. The other requests in the same API begin with 0x51 to 0x55.
-pub const TAG: u8 = 0x56;
+pub(crate) const TAG: u8 = 0x56;
 /// The error for a partition that has records which are not from the seed.
 pub const FOREIGN_RECORDS: KafkaError = KafkaError::OffsetOutOfRange;
 /// The number of offsets that a chunk may cover. It goes into one segment, whose relative offsets have 31 bits.

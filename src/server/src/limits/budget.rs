@@ -223,7 +223,7 @@ impl Reservation {
         Reservation { budget: Arc::clone(budget), held: 0, overflow: None }
     }
 
-    pub fn held(&self) -> usize {
+    pub(crate) fn held(&self) -> usize {
         self.held
     }
 
@@ -322,7 +322,7 @@ impl Drop for Reservation {
 pub struct RequestMemory(Arc<Mutex<Reservation>>);
 
 impl RequestMemory {
-    pub fn new(reservation: Reservation) -> RequestMemory {
+    pub(crate) fn new(reservation: Reservation) -> RequestMemory {
         RequestMemory(Arc::new(Mutex::new(reservation)))
     }
 
@@ -332,7 +332,7 @@ impl RequestMemory {
     }
 
     /// Returns the part of the reservation that holds `bytes` of records.
-    pub fn of_records(&self, bytes: usize) -> Arc<RecordsMemory> {
+    pub(crate) fn of_records(&self, bytes: usize) -> Arc<RecordsMemory> {
         Arc::new(RecordsMemory { request: self.clone(), bytes })
     }
 }

@@ -205,7 +205,7 @@ pub struct Slot {
 
 impl Slot {
     /// Waits until the connection is evicted.
-    pub async fn evicted(&self) {
+    pub(crate) async fn evicted(&self) {
         self.evicted.notified().await;
     }
 }
@@ -327,7 +327,7 @@ impl ConnectionCounts {
         self.state.lock().limits.of_ip(ip)
     }
 
-    pub fn open(&self) -> usize {
+    pub(crate) fn open(&self) -> usize {
         self.state.lock().open.len()
     }
 
@@ -341,7 +341,7 @@ impl ConnectionCounts {
     }
 
     /// Records an accepted connection, and returns how long the acceptor must pause to stay within the rate limits.
-    pub fn accepted(&self, listener: &Arc<str>, now_ms: u64) -> Duration {
+    pub(crate) fn accepted(&self, listener: &Arc<str>, now_ms: u64) -> Duration {
         let mut state = self.state.lock();
         let State { limits, rate, rate_by_listener, .. } = &mut *state;
         let of_node =

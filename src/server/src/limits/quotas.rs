@@ -47,7 +47,7 @@ impl Quota {
     }
 
     /// Records usage, and returns the throttle time in milliseconds.
-    pub fn record(&self, client: Client<'_>, value: f64) -> i32 {
+    pub(crate) fn record(&self, client: Client<'_>, value: f64) -> i32 {
         self.count(client, Usage::Record(value))
     }
 
@@ -128,6 +128,6 @@ impl Quotas {
 }
 
 /// The windows that two settings describe.
-pub fn windows(values: &Values, number: Key<i32>, seconds: Key<i32>) -> Windows {
+pub(crate) fn windows(values: &Values, number: Key<i32>, seconds: Key<i32>) -> Windows {
     Windows::new(usize::try_from(values.of(number)).unwrap_or(1), u64::try_from(values.of(seconds)).unwrap_or(1))
 }

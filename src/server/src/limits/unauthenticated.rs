@@ -50,14 +50,14 @@ pub struct Unauthenticated {
 }
 
 impl UnauthenticatedPool {
-    pub fn new() -> Arc<UnauthenticatedPool> {
+    pub(crate) fn new() -> Arc<UnauthenticatedPool> {
         let workers = super::cores();
         let turns = Semaphore::new(workers.div_ceil(2));
         let budget = Budget::new(4 * BYTES_MAX);
         Arc::new(UnauthenticatedPool { usage: Mutex::default(), next: AtomicU64::new(0), turns, budget })
     }
 
-    pub fn enter(self: &Arc<Self>) -> Unauthenticated {
+    pub(crate) fn enter(self: &Arc<Self>) -> Unauthenticated {
         Unauthenticated {
             pool: Arc::clone(self),
             number: self.next.fetch_add(1, Ordering::Relaxed),
@@ -100,7 +100,7 @@ impl Unauthenticated {
     }
 
     /// Stops counting the connection: it has authenticated, or is closed.
-    pub fn leave(&self) {
+    pub(crate) fn leave(&self) {
         let Usage { all, bytes } = &mut *self.pool.usage.lock();
         *bytes -= all.remove(&self.number).map_or(0, |(held, _)| held);
     }

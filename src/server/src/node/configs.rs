@@ -54,19 +54,19 @@ pub fn topic_entries(config: &NodeConfig, image: &MetadataImage, overrides: &Map
 }
 
 /// Describes every setting of this broker.
-pub fn broker(config: &NodeConfig, image: &MetadataImage) -> Vec<DescribedConfig> {
+pub(crate) fn broker(config: &NodeConfig, image: &MetadataImage) -> Vec<DescribedConfig> {
     let mut entries = with_dynamic(config, image, |dynamic| describe::broker(&config.broker, dynamic));
     super::redpanda::describe_override(config, image, &mut entries);
     entries
 }
 
 /// Describes the settings that are configured for all brokers.
-pub fn cluster(config: &NodeConfig, image: &MetadataImage) -> Vec<DescribedConfig> {
+pub(crate) fn cluster(config: &NodeConfig, image: &MetadataImage) -> Vec<DescribedConfig> {
     with_dynamic(config, image, |dynamic| describe::cluster(&config.broker, dynamic))
 }
 
 /// Describes every setting of a group.
-pub fn group(config: &NodeConfig, image: &MetadataImage, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
+pub(crate) fn group(config: &NodeConfig, image: &MetadataImage, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
     let overrides = map(image.configs(&ConfigResource::new(ConfigResource::GROUP, name)));
     with_dynamic(config, image, |dynamic| describe::group(&config.broker, dynamic, &overrides)).map_err(invalid)
 }

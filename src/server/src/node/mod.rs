@@ -114,7 +114,7 @@ impl Node {
     }
 
     /// See [`crate::testing::state::controls::Controls::has_forgotten_clients`].
-    pub fn has_forgotten_clients(&self) -> bool {
+    pub(crate) fn has_forgotten_clients(&self) -> bool {
         self.testing.controls.as_ref().is_some_and(|controls| controls.has_forgotten_clients.load(Ordering::Relaxed))
     }
 

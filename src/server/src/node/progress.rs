@@ -97,7 +97,7 @@ impl Progress {
 
 impl Node {
     /// Returns the error for a producer, if `replica` must not take its records.
-    pub fn rejection(&self, replica: &Replica, acks: Acks) -> Option<KafkaError> {
+    pub(crate) fn rejection(&self, replica: &Replica, acks: Acks) -> Option<KafkaError> {
         let directories = self.replicas.directories();
         let is_troubled = self.progress.is_cut_off() || directories.metadata_waits() || directories.any_hung();
         is_troubled.then(|| self.standing(replica).rejection(acks)).flatten()

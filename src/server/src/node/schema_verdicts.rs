@@ -38,7 +38,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The cache key, which asks whether a topic accepts a schema for its keys or its values.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Question {
+pub(crate) struct Question {
     /// The topic id of `_schemas`. A new topic is a new registry, for which earlier verdicts do not count.
     pub registry: Option<Uuid>,
     pub topic: Arc<str>,
@@ -49,7 +49,7 @@ pub struct Question {
 
 /// The registry's decision about a schema. The messages are returned to the producer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub(crate) enum Verdict {
     Accepted,
     Rejected(Arc<str>),
     Unavailable(Arc<str>),
@@ -57,7 +57,7 @@ pub enum Verdict {
 
 /// The duty to ask the registry, and to call [`SchemaVerdicts::on_response`].
 #[derive(Debug)]
-pub struct Lookup {
+pub(crate) struct Lookup {
     pub not_before: Instant,
     /// Wakes the waiting requests when it is dropped.
     _running: watch::Sender<()>,
@@ -65,7 +65,7 @@ pub struct Lookup {
 
 /// The state of a question as a request sees it.
 #[derive(Debug)]
-pub enum Known {
+pub(crate) enum Known {
     Verdict(Verdict),
     /// A look-up is under way since this instant. The channel closes when it has ended.
     Pending(Instant, watch::Receiver<()>),
@@ -98,7 +98,7 @@ struct Deferred {
 
 impl SchemaVerdicts {
     /// Returns what is known for a request that had arrived at `arrived`, and the look-up that the caller has to start.
-    pub fn get(&self, question: &Question, arrived: Instant, now: Instant) -> (Known, Option<Lookup>) {
+    pub(crate) fn get(&self, question: &Question, arrived: Instant, now: Instant) -> (Known, Option<Lookup>) {
         let mut verdicts = self.verdicts.lock();
         let known = verdicts.known.get(question);
         let not_before = known.map_or(now, |(asked, _)| now.max(*asked + PAUSE));
@@ -124,7 +124,7 @@ impl SchemaVerdicts {
     }
 
     /// Ends a look-up for which the registry was asked at `asked`.
-    pub fn on_response(&self, question: Question, _lookup: Lookup, asked: Instant, verdict: Verdict) {
+    pub(crate) fn on_response(&self, question: Question, _lookup: Lookup, asked: Instant, verdict: Verdict) {
         let mut verdicts = self.verdicts.lock();
         verdicts.pending.remove(&question);
         let is_accepted = |(before, verdict): &(Instant, Verdict)| {
@@ -185,7 +185,7 @@ impl SchemaVerdicts {
     }
 
     /// Whether it is time for another warning that the registry does not respond.
-    pub fn should_warn(&self, now: Instant) -> bool {
+    pub(crate) fn should_warn(&self, now: Instant) -> bool {
         let mut warned_at = self.warned_at.lock();
         let is_due = warned_at.is_none_or(|at| now >= at + WARNING_INTERVAL);
         if is_due {

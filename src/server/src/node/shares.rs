@@ -63,7 +63,7 @@ struct ServedGroups {
 }
 
 impl Served {
-    pub fn add(&mut self, key: &SharePartitionKey, leader_epoch: i32) {
+    pub(crate) fn add(&mut self, key: &SharePartitionKey, leader_epoch: i32) {
         if self.may_have(key, leader_epoch) {
             return;
         }

@@ -21,7 +21,7 @@ pub struct StreamsTopics(Mutex<BTreeMap<String, (Instant, Option<String>)>>);
 
 impl StreamsTopics {
     /// Returns the `topics` that the caller is to make within `time`, and `topic (why)` for each recent failure.
-    pub fn claim(&self, mut topics: Vec<CreatableTopic>, time: Duration) -> (Vec<CreatableTopic>, Vec<String>) {
+    pub(crate) fn claim(&self, mut topics: Vec<CreatableTopic>, time: Duration) -> (Vec<CreatableTopic>, Vec<String>) {
         let mut known = self.0.lock();
         let now = Instant::now();
         let mut failures = Vec::new();
@@ -37,7 +37,7 @@ impl StreamsTopics {
     }
 
     /// Ends a claim. After a failure the topic is left alone for `pause`.
-    pub fn release(&self, name: &str, failure: Option<&str>, pause: Duration) {
+    pub(crate) fn release(&self, name: &str, failure: Option<&str>, pause: Duration) {
         let mut known = self.0.lock();
         match (known.get_mut(name), failure) {
             (Some(entry), Some(why)) => {

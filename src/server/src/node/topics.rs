@@ -174,7 +174,7 @@ impl Node {
     }
 
     /// Returns the cause if an internal topic does not exist, and has more replicas than there are brokers.
-    pub fn too_few_brokers(&self, name: &str) -> Option<Cause> {
+    pub(crate) fn too_few_brokers(&self, name: &str) -> Option<Cause> {
         let (topic, key) = match name {
             CONSUMER_OFFSETS_TOPIC => (CONSUMER_OFFSETS_TOPIC, keys::OFFSETS_TOPIC_REPLICATION_FACTOR),
             ottla_registry::TOPIC => (ottla_registry::TOPIC, keys::OFFSETS_TOPIC_REPLICATION_FACTOR),

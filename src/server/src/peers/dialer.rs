@@ -57,7 +57,7 @@ impl Outage {
 
 impl Dialer {
     /// Sets the credentials of new connections. With `None`, no more are opened.
-    pub fn set(&self, credentials: Option<Credentials>) {
+    pub(crate) fn set(&self, credentials: Option<Credentials>) {
         let Some(credentials) = credentials else { return self.is_closed.store(true, Ordering::Release) };
         self.credentials.store(Arc::new(credentials));
         self.is_closed.store(false, Ordering::Release);
@@ -88,7 +88,7 @@ impl Dialer {
     }
 
     /// Clears the outage of this address, because its node has served a request.
-    pub fn served(&self, host: &str, port: u16) {
+    pub(crate) fn served(&self, host: &str, port: u16) {
         self.outages.lock().retain(|(other, at), _| (&**other, *at) != (host, port));
     }
 

@@ -67,7 +67,7 @@ pub struct Session {
 
 impl Session {
     /// Makes the next request begin a new session.
-    pub fn restart(&mut self) {
+    pub(crate) fn restart(&mut self) {
         self.epoch = 0;
         self.sent.clear();
         self.touch_all();
@@ -160,7 +160,7 @@ impl Session {
     }
 
     /// Updates the session from a response. Returns false if the session must be recreated.
-    pub fn on_response(&mut self, response: &Response) -> bool {
+    pub(crate) fn on_response(&mut self, response: &Response) -> bool {
         if response.error != 0 {
             if response.error == KafkaError::FetchSessionIdNotFound.code() {
                 self.id = 0;

@@ -37,12 +37,12 @@ pub struct Who {
 
 impl Who {
     /// Returns the client id under which the observer appears in the controller's log.
-    pub fn client_id(&self) -> String {
+    pub(crate) fn client_id(&self) -> String {
         format!("raft-client-{}", self.node_id)
     }
 }
 
-pub async fn fetch(
+pub(crate) async fn fetch(
     connection: &mut Connection,
     who: &Who,
     question: ObserverFetch,
@@ -91,7 +91,7 @@ fn content(partition: FetchedPartition) -> Result<ObserverFetchResult, KafkaErro
 }
 
 /// Fetches a complete snapshot. `limit` is the timeout for each chunk.
-pub async fn fetch_snapshot(
+pub(crate) async fn fetch_snapshot(
     connection: &mut Connection,
     who: &Who,
     id: SnapshotId,

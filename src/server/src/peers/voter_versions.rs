@@ -22,7 +22,12 @@ const OLDER: i16 = 3;
 const RESPONSE_BYTES_MAX: usize = 64 * 1024;
 
 /// Asks a node which levels of `kraft.version` it supports.
-pub(crate) async fn kraft_versions_of(dialer: &super::Dialer, host: &str, port: u16, timeout: Duration) -> VoterVersions {
+pub(crate) async fn kraft_versions_of(
+    dialer: &super::Dialer,
+    host: &str,
+    port: u16,
+    timeout: Duration,
+) -> VoterVersions {
     match ask(dialer, host, port, Instant::now() + timeout).await {
         Ok(versions) => versions,
         Err(error) if error.kind() == io::ErrorKind::TimedOut => VoterVersions::TimedOut,

@@ -91,7 +91,7 @@ impl MetadataCache {
         }
     }
 
-    pub fn kraft_version(&self) -> i16 {
+    pub(crate) fn kraft_version(&self) -> i16 {
         self.kraft_version.load(Ordering::Relaxed)
     }
 

@@ -53,7 +53,12 @@ pub(super) struct Link {
 
 impl Link {
     /// Returns the response's body and Ottla's own fields in it. `own` is sent only to an Ottla controller.
-    pub(super) async fn call(&mut self, body: &Body, own: &OwnFields, deadline: Instant) -> io::Result<(Bytes, OwnFields)> {
+    pub(super) async fn call(
+        &mut self,
+        body: &Body,
+        own: &OwnFields,
+        deadline: Instant,
+    ) -> io::Result<(Bytes, OwnFields)> {
         let own = Some(own).filter(|_| matches!(self.kind, ControllerKind::Ottla { .. }));
         let (response, response_fields) = call(&mut self.connection, body, own, deadline).await?;
         Ok((response, response_fields.unwrap_or_default()))
@@ -88,7 +93,7 @@ pub struct Channel {
 
 impl Channel {
     /// Creates an empty pool. Controllers of a cluster other than `cluster_id` reject the requests.
-    pub fn new(cluster_id: &str, dialer: Arc<Dialer>, authorizer: Option<String>) -> Channel {
+    pub(crate) fn new(cluster_id: &str, dialer: Arc<Dialer>, authorizer: Option<String>) -> Channel {
         let cluster_id = cluster_id.to_owned();
         Channel { cluster_id, authorizer, dialer, idle: Mutex::default(), latest: Mutex::default() }
     }
@@ -102,7 +107,7 @@ impl Channel {
     }
 
     /// Sends a [`PEER`] request to an Ottla controller. After an error, it is unknown whether the request was received.
-    pub async fn ask(
+    pub(crate) async fn ask(
         &self,
         host: &str,
         port: u16,

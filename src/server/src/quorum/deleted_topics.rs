@@ -37,7 +37,7 @@ impl DeletedTopics {
 
     /// Records that a client asks for a topic. Returns whether it was asked for before, or `None` if it is not a
     /// deleted topic.
-    pub fn ask(&self, name: &str) -> Option<bool> {
+    pub(crate) fn ask(&self, name: &str) -> Option<bool> {
         self.0.lock().find(name).map(|is_asked| std::mem::replace(is_asked, true))
     }
 

@@ -121,7 +121,7 @@ impl ControllerHandle {
     }
 
     /// This node's own controller, active or not.
-    pub fn own(&self) -> Option<&OwnController> {
+    pub(crate) fn own(&self) -> Option<&OwnController> {
         self.own.as_ref()
     }
 
@@ -225,7 +225,7 @@ impl ControllerHandle {
 
     /// Forwards a client's request, and returns the response's body once this node has applied the result. Returns
     /// `None` if the request is not forwarded. If `is_for_kafka_only` is set, only Kafka controllers get it.
-    pub async fn forward(
+    pub(crate) async fn forward(
         &self,
         sender: &Sender,
         body: &Body,

@@ -111,12 +111,12 @@ impl ControllerInbox {
         &self.raft_metrics
     }
 
-    pub fn dialer(&self) -> &Arc<Dialer> {
+    pub(crate) fn dialer(&self) -> &Arc<Dialer> {
         &self.dialer
     }
 
     /// Asks this controller. `None` if its inbox is full, or it stops.
-    pub async fn respond(&self, question: Question) -> Option<ControllerResponse> {
+    pub(crate) async fn respond(&self, question: Question) -> Option<ControllerResponse> {
         match question {
             Question::Decide(request) => {
                 self.ask(|sender| Message::Request(request, sender)).await.map(ControllerResponse::Decided)
@@ -171,23 +171,23 @@ impl ControllerInbox {
     }
 
     /// Reports that a message could not be delivered to `peer`.
-    pub fn unreachable(&self, peer: i32) {
+    pub(crate) fn unreachable(&self, peer: i32) {
         let _ = self.sender.try_send(Box::new(Message::Unreachable(peer)));
     }
 
     /// Reports that the process of the controller `peer` has ended.
-    pub fn gone(&self, peer: i32) {
+    pub(crate) fn gone(&self, peer: i32) {
         let _ = self.sender.try_send(Box::new(Message::Gone(peer)));
     }
 
     /// Reports that the controller `peer` is not at its address.
-    pub fn absent(&self, peer: i32) {
+    pub(crate) fn absent(&self, peer: i32) {
         let _ = self.sender.try_send(Box::new(Message::Absent(peer)));
     }
 
     /// Hands over the result of a sync. Blocks while the inbox is full, because this message must not be lost. False if
     /// the controller has stopped.
-    pub fn synced(&self, result: io::Result<NodeSync>) -> bool {
+    pub(crate) fn synced(&self, result: io::Result<NodeSync>) -> bool {
         self.sender.send(Box::new(Message::Synced(result))).is_ok()
     }
 

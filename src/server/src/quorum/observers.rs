@@ -35,7 +35,7 @@ impl Known {
 
 impl Observers {
     /// Notes a fetch of the node `id` at `offset`, while the log ends at `log_end`.
-    pub fn fetched(&self, epoch: i32, id: i32, directory_id: Uuid, offset: i64, log_end: i64, now: Now) {
+    pub(crate) fn fetched(&self, epoch: i32, id: i32, directory_id: Uuid, offset: i64, log_end: i64, now: Now) {
         let mut known = self.0.lock();
         if known.epoch != epoch {
             *known = Known { epoch, replicas: BTreeMap::new() };
@@ -53,7 +53,7 @@ impl Observers {
     }
 
     /// The observers that have fetched lately from the leader of `epoch`.
-    pub fn list(&self, epoch: i32, now: Now) -> Vec<QuorumReplica> {
+    pub(crate) fn list(&self, epoch: i32, now: Now) -> Vec<QuorumReplica> {
         let mut known = self.0.lock();
         known.expire(now);
         if known.epoch != epoch {

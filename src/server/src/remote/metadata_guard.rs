@@ -15,7 +15,10 @@ use std::time::Duration;
 const READ_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Returns why the topic must keep its records and what an operator can do, or `None` if it may be deleted.
-pub(crate) async fn metadata_rejection(image: &MetadataImage, remote: Option<&Arc<RemoteLogManager>>) -> Option<String> {
+pub(crate) async fn metadata_rejection(
+    image: &MetadataImage,
+    remote: Option<&Arc<RemoteLogManager>>,
+) -> Option<String> {
     let why = reason_to_keep(image, remote).await?;
     Some(format!("{TOPIC} has to keep its records, which are the only trace of the segments in remote storage: {why}."))
 }

@@ -35,7 +35,7 @@ impl Drop for Search {
 }
 
 impl RemoteLogManager {
-    pub fn search(self: &Arc<Self>, replica: &Arc<Replica>, timestamp: i64) -> Search {
+    pub(crate) fn search(self: &Arc<Self>, replica: &Arc<Replica>, timestamp: i64) -> Search {
         let this = Arc::clone(self);
         let replica = Arc::clone(replica);
         Search(self.runtime.spawn(boxed(async move {

@@ -18,11 +18,11 @@ pub struct Changes {
 }
 
 impl Changes {
-    pub fn new() -> Changes {
+    pub(crate) fn new() -> Changes {
         Changes { seen: AtomicBool::new(true), version: watch::Sender::new(0) }
     }
 
-    pub fn mark(&self) {
+    pub(crate) fn mark(&self) {
         // Sequentially consistent with the store in `wait`: if this reads false, that store comes later, and so does the
         // check that follows it.
         if self.seen.load(Ordering::SeqCst) && self.seen.swap(false, Ordering::SeqCst) {
@@ -31,7 +31,7 @@ impl Changes {
     }
 
     /// Returns a waiter for one task. Its first wait returns immediately, because it has not seen the earlier changes.
-    pub fn subscribe(self: &std::sync::Arc<Self>) -> ChangeWaiter {
+    pub(crate) fn subscribe(self: &std::sync::Arc<Self>) -> ChangeWaiter {
         let mut version = self.version.subscribe();
         version.mark_changed();
         ChangeWaiter { changes: std::sync::Arc::clone(self), version }

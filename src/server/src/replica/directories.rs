@@ -83,7 +83,7 @@ pub struct Directories {
 
 impl Directories {
     /// Every directory that was usable at startup begins in service.
-    pub fn new(
+    pub(crate) fn new(
         dirs: Vec<LogDir>,
         metadata_dir: PathBuf,
         margin_bytes: Option<u64>,
@@ -234,7 +234,7 @@ impl Directories {
     }
 
     /// Applies `cordoned.log.dirs`: paths as they are configured, or `*` for all.
-    pub fn cordon(&self, dirs: &[String]) {
+    pub(crate) fn cordon(&self, dirs: &[String]) {
         let mut changed = false;
         for (dir, cordoned) in self.dirs.iter().zip(&self.cordoned) {
             let now = dirs.iter().any(|path| path == "*" || Path::new(path) == dir.scan.path);
@@ -246,7 +246,7 @@ impl Directories {
     }
 
     /// Whether a directory gets no new partitions.
-    pub fn is_cordoned(&self, directory: usize) -> bool {
+    pub(crate) fn is_cordoned(&self, directory: usize) -> bool {
         self.cordoned[directory].load(Ordering::Relaxed)
     }
 
@@ -257,7 +257,7 @@ impl Directories {
     }
 
     /// Chooses the directory for a new partition. Avoids directories that are cordoned or low on space, if possible.
-    pub fn choose(&self, partitions_in: &[usize]) -> usize {
+    pub(crate) fn choose(&self, partitions_in: &[usize]) -> usize {
         let load = |directory: usize| {
             (self.is_cordoned(directory), self.spaces[directory].is_short(), partitions_in.get(directory).copied())
         };
@@ -270,7 +270,7 @@ impl Directories {
     }
 
     /// Records a disk error in a log directory.
-    pub fn report(&self, directory: usize, failure: &StorageError) -> Outcome {
+    pub(crate) fn report(&self, directory: usize, failure: &StorageError) -> Outcome {
         let path = self.path(directory);
         let outcome = self.state.lock().on_error(path, failure);
         match outcome {
@@ -312,7 +312,7 @@ impl Directories {
     }
 
     /// Checks whether full directories have free space again, and returns true if one has. This call blocks.
-    pub fn probe(&self, storage: &dyn Storage) -> bool {
+    pub(crate) fn probe(&self, storage: &dyn Storage) -> bool {
         let mut found = false;
         for (directory, space) in self.spaces.iter().enumerate() {
             if !space.is_full() {

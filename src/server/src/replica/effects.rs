@@ -185,7 +185,7 @@ impl EffectRunner {
     }
 
     /// Schedules one effect of the log of `key`.
-    pub fn run(self: &Arc<Self>, key: Key, effect: LogEffect) {
+    pub(crate) fn run(self: &Arc<Self>, key: Key, effect: LogEffect) {
         match effect {
             LogEffect::DeleteFiles { paths, due_mono_ms } => self.enqueue(due_mono_ms, Removal::Files(paths)),
             LogEffect::Flush(request) => {
@@ -331,7 +331,7 @@ impl EffectRunner {
     }
 
     /// Reports a disk error of the log of `key`. The caller holds the partition's lock, so another thread handles it.
-    pub fn report(&self, key: Key, error: &StorageError) {
+    pub(crate) fn report(&self, key: Key, error: &StorageError) {
         if let Some(owner) = self.owner() {
             owner.on_error(key, error);
         }

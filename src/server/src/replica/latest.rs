@@ -20,7 +20,7 @@ impl<V> Default for Latest<V> {
 
 impl<V> Latest<V> {
     /// Adds a value in place of an earlier one.
-    pub fn add(&self, key: Key, value: V) {
+    pub(crate) fn add(&self, key: Key, value: V) {
         self.waiting.lock().insert(key, value);
         self.added.notify_one();
     }
@@ -32,7 +32,7 @@ impl<V> Latest<V> {
     }
 
     /// Takes all values. Waits until there is one.
-    pub async fn take(&self) -> BTreeMap<Key, V> {
+    pub(crate) async fn take(&self) -> BTreeMap<Key, V> {
         loop {
             let waiting = std::mem::take(&mut *self.waiting.lock());
             if !waiting.is_empty() {

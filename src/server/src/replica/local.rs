@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 /// The replicas of one topic as they were at a look-up, by partition index. A copy is cheap.
 #[derive(Clone, Debug, Default)]
-pub struct TopicReplicas(Arc<Vec<Option<Arc<Replica>>>>);
+pub(crate) struct TopicReplicas(Arc<Vec<Option<Arc<Replica>>>>);
 
 impl TopicReplicas {
-    pub fn get(&self, index: i32) -> Option<&Arc<Replica>> {
+    pub(crate) fn get(&self, index: i32) -> Option<&Arc<Replica>> {
         self.0.get(usize::try_from(index).ok()?)?.as_ref()
     }
 }

@@ -254,7 +254,7 @@ impl ReplicaManager {
     }
 
     /// The replicas of one topic that are served now.
-    pub fn of_topic(&self, topic_id: Uuid) -> TopicReplicas {
+    pub(crate) fn of_topic(&self, topic_id: Uuid) -> TopicReplicas {
         self.replicas.read().of_topic(topic_id)
     }
 
@@ -289,7 +289,7 @@ impl ReplicaManager {
         &self.directories
     }
 
-    pub fn path_of(&self, replica: &Replica) -> PathBuf {
+    pub(crate) fn path_of(&self, replica: &Replica) -> PathBuf {
         self.directories.path(self.directories.index_of(replica.directory())).join(directory_name(replica))
     }
 
@@ -320,7 +320,7 @@ impl ReplicaManager {
         self.effects.log_reports.take().await
     }
 
-    pub fn metrics(&self) -> &Metrics {
+    pub(crate) fn metrics(&self) -> &Metrics {
         &self.effects.metrics
     }
 

@@ -15,7 +15,7 @@ const SLACK: usize = PRODUCERS_MAX / 10;
 impl ProducerBound {
     /// Evicts the excess producers of `replicas`. This visits all producers of the largest ones, so call it on a thread
     /// that may block.
-    pub fn enforce(&self, replicas: &[Arc<Replica>]) {
+    pub(crate) fn enforce(&self, replicas: &[Arc<Replica>]) {
         let count = |replica: &Arc<Replica>| replica.with_partition(|partition, _| partition.log().producer_count());
         let counts: Vec<usize> = replicas.iter().map(count).collect();
         let kept = fair_share(counts.clone(), PRODUCERS_MAX - SLACK);

@@ -363,12 +363,6 @@ impl State {
         }
         result
     }
-
-    /// Returns the partition's state machine, for maintenance under the lock. Whatever it changes is published
-    /// afterwards.
-    pub fn partition(&mut self) -> &mut Partition<ProduceToken, Parked> {
-        &mut self.partition
-    }
 }
 
 fn bytes_of(work: &PartitionAppend<ProduceToken>) -> usize {
@@ -426,7 +420,7 @@ pub struct Replica {
 
 impl Replica {
     #[allow(clippy::too_many_arguments)] // Each is a different part; a struct of them would be named once and unpacked once.
-    pub fn new(
+    pub(crate) fn new(
         topic: Arc<str>,
         index: i32,
         directory: Uuid,
@@ -503,7 +497,7 @@ impl Replica {
     }
 
     /// As [`Replica::view`], for a fetcher that reads up to `bound`. Later changes are marked under `slot` of its `watch`.
-    pub fn watch(&self, watch: &Arc<Watch>, slot: Slot, bound: ReadBound) -> Arc<PartitionView> {
+    pub(crate) fn watch(&self, watch: &Arc<Watch>, slot: Slot, bound: ReadBound) -> Arc<PartitionView> {
         self.published.watchers.add(watch, slot, bound);
         self.view()
     }
@@ -519,10 +513,6 @@ impl Replica {
 
     pub fn is_leader(&self) -> bool {
         self.published.view.lock().is_leader
-    }
-
-    pub(crate) fn has_followers(&self) -> bool {
-        self.actor.with(|state| state.has_followers)
     }
 
     /// See [`Partition::followed_ms`]. Does not wait for the owner.
@@ -552,7 +542,7 @@ impl Replica {
     }
 
     /// Enqueues an append after all earlier ones. Waits only if the inbox is full.
-    pub async fn append(&self, work: impl Into<QueuedAppend>) {
+    pub(crate) async fn append(&self, work: impl Into<QueuedAppend>) {
         self.actor.send(Message::Append(work.into())).await;
     }
 
@@ -610,7 +600,7 @@ impl Replica {
         self.actor.with(|state| state.partition.start_verification(producer, sequence, bumps_epoch, state.clock.now()))
     }
 
-    pub async fn park(&self, wait: Arc<FetchWaiter>, bound: ReadBound, seen: i64) {
+    pub(crate) async fn park(&self, wait: Arc<FetchWaiter>, bound: ReadBound, seen: i64) {
         self.actor.send(Message::Park { wait, bound, seen }).await;
     }
 
@@ -788,7 +778,7 @@ impl Replica {
     }
 
     /// Truncates the log, as [`Follow::Truncate`] has requested.
-    pub fn truncate(&self, asked: &FetchPosition, offset: i64) -> Result<(), FollowError> {
+    pub(crate) fn truncate(&self, asked: &FetchPosition, offset: i64) -> Result<(), FollowError> {
         self.following(|partition, now| partition.truncate(asked, offset, now))
     }
 
@@ -827,7 +817,7 @@ impl Replica {
     }
 
     /// See [`Partition::note_isr_membership`].
-    pub fn note_isr_membership(&self) {
+    pub(crate) fn note_isr_membership(&self) {
         if self.has_unnoted_isr.swap(false, Ordering::AcqRel) {
             self.actor.with(|state| state.partition.note_isr_membership());
         }
@@ -844,7 +834,7 @@ impl Replica {
     }
 
     /// Makes the replica the leader, or updates the ISR of a replica that already leads.
-    pub fn lead(&self, leadership: &Leadership) -> Result<(), LogError> {
+    pub(crate) fn lead(&self, leadership: &Leadership) -> Result<(), LogError> {
         self.actor.with(|state| state.has_followers = leadership.replicas.len() > 1);
         let result = self.responding(|partition, now| match partition.lead(leadership, now) {
             Ok(done) => (done, Ok(())),
@@ -854,7 +844,7 @@ impl Replica {
         result
     }
 
-    pub fn follow(&self, leader: i32, epoch: i32) {
+    pub(crate) fn follow(&self, leader: i32, epoch: i32) {
         self.actor.with(|state| {
             state.has_followers = false;
             let done = state.partition.follow(leader, epoch);
@@ -876,7 +866,7 @@ impl Replica {
         })
     }
 
-    pub fn configure(&self, settings: TopicSettings) {
+    pub(crate) fn configure(&self, settings: TopicSettings) {
         let config = super::log_config(&settings);
         let min_isr = usize::try_from(settings.min_insync_replicas).unwrap_or(1);
         let allows_unclean_election = settings.unclean_leader_election_enable;
@@ -892,7 +882,7 @@ impl Replica {
 
     /// Replaces the log. `f` swaps the two logs and returns whether it did. Appends are blocked meanwhile. Waiting
     /// requests keep waiting or are completed.
-    pub fn take_over(
+    pub(crate) fn take_over(
         &self,
         directory: Uuid,
         space: Arc<DirSpace>,
@@ -937,7 +927,7 @@ impl Replica {
     }
 
     /// Takes the replica out of service after a failed sync, because its data may not be durable.
-    pub fn fail(&self) {
+    pub(crate) fn fail(&self) {
         self.actor.with(|state| {
             state.is_reported_offline = true;
             let done = state.partition.fail();

@@ -37,7 +37,7 @@ pub struct DirSpace {
 
 impl DirSpace {
     /// The volume is not measured until the first append.
-    pub fn new(
+    pub(crate) fn new(
         storage: Arc<dyn Storage>,
         path: PathBuf,
         directories: usize,
@@ -60,7 +60,7 @@ impl DirSpace {
     }
 
     /// Whether all appends are rejected.
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.is_full.load(Ordering::Acquire)
     }
 

@@ -29,7 +29,7 @@ pub struct Throttle {
 
 impl Throttle {
     /// Whether the quota applies to any replica.
-    pub fn is_in_use(&self) -> bool {
+    pub(crate) fn is_in_use(&self) -> bool {
         self.has_topics.load(Ordering::Relaxed)
     }
 
@@ -40,7 +40,7 @@ impl Throttle {
     }
 
     /// Counts bytes that a throttled replica has sent or received.
-    pub fn record(&self, bytes: usize) {
+    pub(crate) fn record(&self, bytes: usize) {
         self.quota.lock().record(bytes, self.clock.now().mono_ms);
     }
 
@@ -72,7 +72,7 @@ pub struct Throttles {
 
 impl Throttles {
     /// Creates unlimited throttles with the configured quota windows.
-    pub fn new(node_id: i32, clock: &Arc<dyn Clock>, config: &BrokerConfig) -> Throttles {
+    pub(crate) fn new(node_id: i32, clock: &Arc<dyn Clock>, config: &BrokerConfig) -> Throttles {
         let windows =
             windows(&config.values, keys::REPLICATION_QUOTA_WINDOW_NUM, keys::REPLICATION_QUOTA_WINDOW_SIZE_SECONDS);
         let throttle = |key| Throttle {

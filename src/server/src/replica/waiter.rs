@@ -15,19 +15,19 @@ pub struct FetchWaiter {
 
 impl FetchWaiter {
     /// Creates a waiter that is ready once `missing` more bytes are readable.
-    pub fn new(missing: i64) -> Arc<FetchWaiter> {
+    pub(crate) fn new(missing: i64) -> Arc<FetchWaiter> {
         Arc::new(FetchWaiter { missing: AtomicI64::new(missing), done: AtomicBool::new(false), notify: Notify::new() })
     }
 
     /// Waits until enough bytes are readable.
-    pub async fn ready(&self) {
+    pub(crate) async fn ready(&self) {
         while !self.is_done() {
             self.notify.notified().await;
         }
     }
 
     /// Whether the waiter was woken or cancelled.
-    pub fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.done.load(Ordering::Acquire)
     }
 

@@ -124,7 +124,7 @@ impl ConnectionInfo {
     }
 
     /// Returns the older Kafka release to emulate for this client. Requests between nodes can use all versions.
-    pub fn as_version(&self) -> Option<&'static Release> {
+    pub(crate) fn as_version(&self) -> Option<&'static Release> {
         self.node.testing.as_version.filter(|_| !self.is_of_node())
     }
 
@@ -146,12 +146,12 @@ impl ConnectionInfo {
         })
     }
 
-    pub fn caller(&self) -> Option<&Caller> {
+    pub(crate) fn caller(&self) -> Option<&Caller> {
         self.caller.get()
     }
 
     /// Returns the connection's entry in the pool of unauthenticated connections, or `None` once it has a principal.
-    pub fn unknown(&self) -> Option<&Unauthenticated> {
+    pub(crate) fn unknown(&self) -> Option<&Unauthenticated> {
         self.unauthenticated.as_ref().filter(|_| self.caller().is_none())
     }
 
@@ -193,7 +193,7 @@ struct Held {
 
 impl Cork {
     /// Holds back the appends from here on.
-    pub fn set(&self) {
+    pub(crate) fn set(&self) {
         self.is_on.store(true, Ordering::Relaxed);
     }
 
@@ -214,13 +214,13 @@ impl Cork {
 
     /// Returns the transaction check of a deferred batch of this producer. It is valid for the next batch too, and
     /// asking the replica again would split the write.
-    pub fn verified(&self, replica: &Arc<Replica>, producer: Producer) -> Option<TxnCheck> {
+    pub(crate) fn verified(&self, replica: &Arc<Replica>, producer: Producer) -> Option<TxnCheck> {
         let is_same = |held: &&Held| Arc::ptr_eq(&held.replica, replica) && held.producer == Some(producer);
         self.held.lock().iter().find(is_same).map(|held| held.txn).filter(|txn| *txn != TxnCheck::None)
     }
 
     /// Enqueues `work` without writing it. Returns it if the cork is not set or the inbox is full.
-    pub fn hold(&self, replica: &Arc<Replica>, work: QueuedAppend) -> Option<QueuedAppend> {
+    pub(crate) fn hold(&self, replica: &Arc<Replica>, work: QueuedAppend) -> Option<QueuedAppend> {
         if !self.is_set() {
             return Some(work);
         }
@@ -252,7 +252,7 @@ struct Spending {
 impl Spent {
     /// Charges the time spent so far to the quota, once. Returns the throttle time in milliseconds, which some handlers
     /// need before they make the response.
-    pub fn settle(&self, context: &RequestContext) -> i32 {
+    pub(crate) fn settle(&self, context: &RequestContext) -> i32 {
         let spent = {
             let mut spending = self.0.lock();
             if std::mem::replace(&mut spending.is_settled, true) {
@@ -275,7 +275,7 @@ impl Spent {
     }
 
     /// Exempts the request from the request quota, as for replication.
-    pub fn exempt(&self) {
+    pub(crate) fn exempt(&self) {
         self.0.lock().is_settled = true;
     }
 }
@@ -322,26 +322,26 @@ impl RequestContext {
         }
     }
 
-    pub fn node(&self) -> &Arc<Node> {
+    pub(crate) fn node(&self) -> &Arc<Node> {
         &self.connection.node
     }
 
-    pub fn version(&self) -> i16 {
+    pub(crate) fn version(&self) -> i16 {
         self.header.api_version
     }
 
     /// The client id, empty when it sent none.
-    pub fn client_id(&self) -> &str {
+    pub(crate) fn client_id(&self) -> &str {
         self.header.client_id()
     }
 
     /// Returns the client. `None` before a login, when only ApiVersions is served.
-    pub fn caller(&self) -> Option<&Caller> {
+    pub(crate) fn caller(&self) -> Option<&Caller> {
         self.forwarded.as_deref().or(self.connection.caller())
     }
 
     /// Returns the client's identity, for a request that is forwarded to a controller.
-    pub fn sender(&self) -> Option<Sender> {
+    pub(crate) fn sender(&self) -> Option<Sender> {
         let Caller { principal, address, has_delegation_token } = self.caller()?;
         let principal = principal.clone();
         let client_id = self.header.client_id.clone();
@@ -349,7 +349,7 @@ impl RequestContext {
     }
 
     /// Checks a permission, and logs a denial. The error is that of the resource's type, or an injected one.
-    pub fn authorize(&self, operation: Operation, resource: Resource<'_>) -> Result<(), KafkaError> {
+    pub(crate) fn authorize(&self, operation: Operation, resource: Resource<'_>) -> Result<(), KafkaError> {
         let permitted = self.check_permission(operation, resource, Audit::Rejection);
         permitted.inspect_err(|_| self.tap.iter().for_each(|tap| tap.note_failed(resource)))?;
         self.injected(FaultTarget::Resource(resource))
@@ -413,7 +413,7 @@ impl RequestContext {
     }
 
     /// Records why the request is rejected, where the response does not say it. The first cause counts.
-    pub fn explain(&self, cause: Cause) {
+    pub(crate) fn explain(&self, cause: Cause) {
         if let Some(tap) = &self.tap {
             tap.0.lock().cause.get_or_insert(cause);
         }
@@ -429,7 +429,7 @@ impl RequestContext {
 
     /// Checks a permission whose denial does not fail the request, because another permission may suffice or the
     /// resource is just omitted.
-    pub fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
+    pub(crate) fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
         self.check_permission(operation, resource, Audit::Quiet).is_ok()
     }
 
@@ -450,7 +450,7 @@ impl RequestContext {
     }
 
     /// Whether there is any topic that the caller may write to.
-    pub fn may_write_some_topic(&self) -> bool {
+    pub(crate) fn may_write_some_topic(&self) -> bool {
         let may = |caller: &Caller| {
             let authorization = self.node().security.authorization.as_ref();
             authorization
@@ -469,20 +469,20 @@ impl RequestContext {
     }
 
     /// Returns the client that quotas are charged to.
-    pub fn client(&self) -> Client<'_> {
+    pub(crate) fn client(&self) -> Client<'_> {
         let user = self.caller().map_or("", |caller| caller.principal.name());
         Client { user, id: self.header.client_id.as_ref().map(|id| id.as_str()) }
     }
 
     /// Mutes the connection for `ms` after this response.
-    pub fn throttle(&self, ms: i32) {
+    pub(crate) fn throttle(&self, ms: i32) {
         if let Ok(ms @ 1..) = u32::try_from(ms) {
             self.connection.throttle_ms.fetch_max(ms, Ordering::Relaxed);
         }
     }
 
     /// The peer's address in Java's `InetAddress.toString` form, as groups report it.
-    pub fn client_host(&self) -> String {
+    pub(crate) fn client_host(&self) -> String {
         format!("/{}", self.connection.peer.ip().to_canonical())
     }
 
@@ -495,7 +495,7 @@ impl RequestContext {
     }
 
     /// Encodes a response frame: size, header, body.
-    pub fn reply<R: Encodable>(&self, response: &R) -> Reply {
+    pub(crate) fn reply<R: Encodable>(&self, response: &R) -> Reply {
         self.reply_with(|out, version| response.encode(out, version).map_err(|e| e.to_string()))
     }
 

@@ -82,24 +82,24 @@ pub struct FrameBuilder {
 
 impl FrameBuilder {
     /// A frame that starts with `start`, whose first four bytes are reserved for its size.
-    pub fn new(start: BytesMut) -> FrameBuilder {
+    pub(crate) fn new(start: BytesMut) -> FrameBuilder {
         FrameBuilder { head: None, parts: Vec::with_capacity(4), buf: start, len: 0 }
     }
 
     /// Returns the buffer for the next fields.
-    pub fn buf(&mut self) -> &mut BytesMut {
+    pub(crate) fn buf(&mut self) -> &mut BytesMut {
         &mut self.buf
     }
 
     /// Reserves capacity for `text_bytes`, and for those of `parts` that will be copied, so that the frame is not
     /// reallocated as it grows.
-    pub fn reserve<'a>(&mut self, text_bytes: usize, parts: impl Iterator<Item = &'a Part>) {
+    pub(crate) fn reserve<'a>(&mut self, text_bytes: usize, parts: impl Iterator<Item = &'a Part>) {
         let copied: usize = parts.map(Part::memory).filter(|len| *len <= COPY_MAX).sum();
         self.buf.reserve(text_bytes + copied);
     }
 
     /// Appends `part`, by reference unless it is small.
-    pub fn put(&mut self, part: Part) {
+    pub(crate) fn put(&mut self, part: Part) {
         self.put_borrowed(&part);
     }
 
@@ -125,7 +125,7 @@ impl FrameBuilder {
     }
 
     /// Writes the size into the first four bytes. Returns `None` if the size does not fit.
-    pub fn finish(mut self) -> Option<Vec<Part>> {
+    pub(crate) fn finish(mut self) -> Option<Vec<Part>> {
         let fields = std::mem::take(&mut self.buf);
         self.push_fields(fields);
         let mut head = self.head?;
@@ -159,7 +159,7 @@ pub struct Output {
 }
 
 impl Output {
-    pub fn new(budget: &Arc<Budget>) -> Output {
+    pub(crate) fn new(budget: &Arc<Budget>) -> Output {
         Output {
             parts: VecDeque::new(),
             len: 0,
@@ -175,11 +175,11 @@ impl Output {
     }
 
     /// Bytes still to be written.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.len
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.len == 0
     }
 
@@ -197,7 +197,7 @@ impl Output {
         self.budget.outgoing() > if holds_little { self.budget.ceiling() } else { self.budget.limit() }
     }
 
-    pub fn push(&mut self, part: Part) {
+    pub(crate) fn push(&mut self, part: Part) {
         if part.is_empty() {
             return;
         }

@@ -35,14 +35,14 @@ pub struct Exchange {
 
 impl Exchange {
     /// Reads Ottla's fields from a request. Returns `None` if they are absent or malformed.
-    pub fn of(header: &RequestHeader, body: &[u8]) -> Option<Exchange> {
+    pub(crate) fn of(header: &RequestHeader, body: &[u8]) -> Option<Exchange> {
         let api_key = Some(header.api_key).filter(|key| APIS.iter().any(|api| *api as i16 == *key))?;
         let asked = OwnFields::decode(own_tag::find(api_key, header.api_version, Side::Request, body)?).ok()?;
         Some(Exchange { asked, returned: Mutex::default() })
     }
 
     /// Adds the handler's fields to the reply.
-    pub fn finish(&self, header: &RequestHeader, reply: Reply) -> Reply {
+    pub(crate) fn finish(&self, header: &RequestHeader, reply: Reply) -> Reply {
         let Reply::Frame(frame) = reply else { return reply };
         let RequestHeader { api_key, api_version: version, .. } = *header;
         let tagged = frame.split_at_checked(body_position(api_key, version)).and_then(|(head, body)| {

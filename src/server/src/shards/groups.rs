@@ -188,7 +188,7 @@ impl GroupCoordinators {
     }
 
     /// Serves an OffsetFetch without `require_stable`.
-    pub async fn offset_fetch(&self, request: OffsetFetchRequest) -> Result<OffsetFetchResponse, KafkaError> {
+    pub(crate) async fn offset_fetch(&self, request: OffsetFetchRequest) -> Result<OffsetFetchResponse, KafkaError> {
         let group = request.group_id.clone();
         self.read(&group, request, GroupCoordinator::steps_of_fetch, GroupCoordinator::offset_fetch).await
     }
@@ -204,7 +204,11 @@ impl GroupCoordinators {
     }
 
     /// Lists the groups of each shard of this node.
-    pub async fn list(&self, states: Vec<String>, types: Vec<String>) -> Result<Vec<Vec<ListedGroup>>, KafkaError> {
+    pub(crate) async fn list(
+        &self,
+        states: Vec<String>,
+        types: Vec<String>,
+    ) -> Result<Vec<Vec<ListedGroup>>, KafkaError> {
         self.read_all(
             Arc::new((states, types)),
             |coordinator, filters| coordinator.steps_of_all() * (1 + (filters.0.len() + filters.1.len()) / 16),

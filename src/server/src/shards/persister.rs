@@ -49,7 +49,7 @@ impl<T: Home + Send> Home for Arc<T> {
 }
 
 /// Initializes or resets the state of a share partition.
-pub async fn initialize(
+pub(crate) async fn initialize(
     node: &dyn Home,
     key: &SharePartitionKey,
     state_epoch: i32,
@@ -71,7 +71,7 @@ pub async fn write(node: &dyn Home, key: &SharePartitionKey, update: StateUpdate
     persist(node, key, Operation::Write(update)).await.map(drop)
 }
 
-pub async fn delete(node: &dyn Home, key: &SharePartitionKey) -> Result<(), ApiError> {
+pub(crate) async fn delete(node: &dyn Home, key: &SharePartitionKey) -> Result<(), ApiError> {
     persist(node, key, Operation::Delete).await.map(drop)
 }
 

@@ -270,7 +270,7 @@ impl<R> Submitted<R> {
         Submitted(Err(error))
     }
 
-    pub async fn response(self) -> Result<R, KafkaError> {
+    pub(crate) async fn response(self) -> Result<R, KafkaError> {
         self.outcome().await?
     }
 

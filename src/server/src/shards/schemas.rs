@@ -80,7 +80,7 @@ impl Schemas {
     }
 
     /// Returns an empty registry, for use while `_schemas` does not exist.
-    pub fn empty(&self) -> Registry {
+    pub(crate) fn empty(&self) -> Registry {
         self.kind.machine(0, &self.host.metadata.latest())
     }
 
@@ -132,7 +132,7 @@ impl Schemas {
 
     /// Runs a request on the leader. The outer error means that it was not started, and the inner error that writing
     /// its records failed, or that this node may have been replaced meanwhile.
-    pub async fn decide(
+    pub(crate) async fn decide(
         self: &Arc<Self>,
         replica: &Arc<Replica>,
         request: Request,

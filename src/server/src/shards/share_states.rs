@@ -65,7 +65,7 @@ impl ShareCoordinators {
     }
 
     /// Hands an operation over, if this node coordinates `key`. Does not wait for the response.
-    pub async fn begin(&self, key: SharePartitionKey, operation: Operation) -> Submitted<ShareStateResponse> {
+    pub(crate) async fn begin(&self, key: SharePartitionKey, operation: Operation) -> Submitted<ShareStateResponse> {
         self.submit(self.partition_for(&key.to_string()), ShareStateRequest::Operation(key, operation)).await
     }
 

@@ -153,7 +153,7 @@ impl Transactions {
 
     /// Submits an operation without awaiting it. With `waits_for_markers` it waits for the markers of the last
     /// transaction, except while strict mode delays them.
-    pub async fn submit(
+    pub(crate) async fn submit(
         &self,
         id: &str,
         operation: Operation,

@@ -31,7 +31,7 @@ pub enum ClientProtocol {
 impl ClientProtocol {
     /// Classifies a request version. `abortable` is the API version that introduced TRANSACTION_ABORTABLE. In later
     /// versions the leader adds the partitions.
-    pub fn of(version: i16, abortable: i16) -> ClientProtocol {
+    pub(crate) fn of(version: i16, abortable: i16) -> ClientProtocol {
         match version.cmp(&abortable) {
             std::cmp::Ordering::Less => ClientProtocol::First,
             std::cmp::Ordering::Equal => ClientProtocol::Abortable,
@@ -53,7 +53,7 @@ impl ClientProtocol {
 impl Transactions {
     /// Returns for each (replica, first sequence of a batch) the check to append the batch with, or the error. Replicas
     /// of one topic must be adjacent.
-    pub async fn verify(
+    pub(crate) async fn verify(
         self: &Arc<Self>,
         id: &str,
         producer: Producer,

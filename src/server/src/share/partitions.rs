@@ -36,7 +36,7 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 const IDLE_MS: u64 = 5_000;
 
 /// The settings of a group in the current metadata.
-pub fn settings(node: &Node, group_id: &str) -> Settings {
+pub(crate) fn settings(node: &Node, group_id: &str) -> Settings {
     let image = node.metadata.image();
     node.shares.config.settings(&image, group_id, dead_letters::is_enabled(&image, group_id))
 }
@@ -74,7 +74,7 @@ fn find(node: &Node, key: &SharePartitionKey) -> Option<Arc<SharePartitionHandle
 
 /// Returns a group's share partition for `replica`, and starts loading it if necessary. It may still be loading on
 /// return.
-pub fn open(
+pub(crate) fn open(
     node: &Arc<Node>,
     group_id: &Arc<str>,
     replica: &Arc<Replica>,
@@ -153,7 +153,7 @@ fn wake(waiter: Arc<FetchWaiter>) {
 }
 
 /// Parks `waiter` until a record below `seen` can be acquired, or any record if `seen` is `None`.
-pub fn park(handle: &SharePartitionHandle, waiter: &Arc<FetchWaiter>, seen: Option<i64>, settings: &Settings) {
+pub(crate) fn park(handle: &SharePartitionHandle, waiter: &Arc<FetchWaiter>, seen: Option<i64>, settings: &Settings) {
     let mut state = handle.state.lock();
     match &state.phase {
         Phase::Loading => {}
@@ -383,7 +383,7 @@ pub enum Acknowledged {
 }
 
 impl Acknowledged {
-    pub async fn decided(self) -> Result<(), ApiError> {
+    pub(crate) async fn decided(self) -> Result<(), ApiError> {
         match self {
             Acknowledged::Decided(result) => result,
             Acknowledged::Writing(response) => {
@@ -394,7 +394,7 @@ impl Acknowledged {
 }
 
 /// Applies a member's acknowledgements. `None` if its group does not read that partition at this broker.
-pub fn acknowledge(
+pub(crate) fn acknowledge(
     node: &Arc<Node>,
     member: &MemberKey,
     id: PartitionId,
@@ -418,7 +418,7 @@ pub fn acknowledge(
 }
 
 /// Ends a member's session, and frees what it holds.
-pub fn close_session(node: &Arc<Node>, member: &MemberKey) {
+pub(crate) fn close_session(node: &Arc<Node>, member: &MemberKey) {
     let ids = node.shares.sessions.lock().close(member);
     for id in ids {
         release(node, member, id);
@@ -426,7 +426,7 @@ pub fn close_session(node: &Arc<Node>, member: &MemberKey) {
 }
 
 /// Frees what a member holds in one partition, as the expiry of its locks does. Returns whether it held any record.
-pub fn release(node: &Arc<Node>, member: &MemberKey, id: PartitionId) -> bool {
+pub(crate) fn release(node: &Arc<Node>, member: &MemberKey, id: PartitionId) -> bool {
     let Some(handle) = find(node, &key_of(&member.group_id, id)) else { return false };
     let held_any = std::cell::Cell::new(false);
     change(node, &handle, &|partition, settings| {

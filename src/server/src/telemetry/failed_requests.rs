@@ -78,7 +78,7 @@ impl CauseText {
     }
 
     /// Returns the text with an N for each number.
-    pub fn pattern(&self) -> String {
+    pub(crate) fn pattern(&self) -> String {
         let mut is_in_number = false;
         let letters = self.0.chars().filter_map(|letter| match letter.is_ascii_digit() {
             true => (!std::mem::replace(&mut is_in_number, true)).then_some('N'),

@@ -44,7 +44,7 @@ impl Lines {
     }
 
     /// Queues a line, or counts it as dropped if the queue is full.
-    pub fn push(&self, line: &[u8]) {
+    pub(crate) fn push(&self, line: &[u8]) {
         let mut queue = self.queue();
         if queue.bytes.len() + line.len() > BYTES_MAX {
             queue.dropped += 1;
@@ -87,7 +87,7 @@ impl Lines {
 }
 
 /// Ends the process when its last lines are written.
-pub fn exit(code: i32) -> ! {
+pub(crate) fn exit(code: i32) -> ! {
     LINES.finish();
     std::process::exit(code)
 }

@@ -36,7 +36,7 @@ pub enum Level {
 
 impl Level {
     /// Returns the level's name as log4j spells it.
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Level::Off => "OFF",
             Level::Fatal => "FATAL",
@@ -234,7 +234,7 @@ impl Loggers {
     }
 
     /// Every logger with the level in force, sorted by name.
-    pub fn list(&self) -> BTreeMap<String, Level> {
+    pub(crate) fn list(&self) -> BTreeMap<String, Level> {
         let state = self.state.read();
         let names = LOGGERS.iter().map(|(name, _)| *name);
         let others = state.met.iter().chain(state.own.keys()).map(String::as_str);

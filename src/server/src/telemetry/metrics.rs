@@ -78,11 +78,11 @@ impl TopicMeter {
 pub struct TopicMeters([Meter; TOPIC_METERS]);
 
 impl TopicMeters {
-    pub fn mark(&self, meter: TopicMeter, count: usize) {
+    pub(crate) fn mark(&self, meter: TopicMeter, count: usize) {
         self.0[meter as usize].mark(count);
     }
 
-    pub fn appended(&self, size: BatchSize) {
+    pub(crate) fn appended(&self, size: BatchSize) {
         self.mark(TopicMeter::MessagesIn, size.records);
         self.mark(TopicMeter::BytesIn, size.bytes);
     }
@@ -96,7 +96,7 @@ pub struct BatchSize {
 }
 
 impl BatchSize {
-    pub fn of(batch: &AppendBatch) -> BatchSize {
+    pub(crate) fn of(batch: &AppendBatch) -> BatchSize {
         let records = usize::try_from(batch.header.last_offset_delta).map_or(0, |delta| delta + 1);
         BatchSize { records, bytes: RECORD_BATCH_OVERHEAD + batch.records.len() }
     }
@@ -222,12 +222,12 @@ impl Metrics {
     }
 
     /// The meters of a topic that has a replica here.
-    pub fn topic(&self, id: Uuid, name: &Arc<str>) -> Arc<TopicMeters> {
+    pub(crate) fn topic(&self, id: Uuid, name: &Arc<str>) -> Arc<TopicMeters> {
         Arc::clone(&self.topics.lock().by_id.entry(id).or_insert_with(|| (Arc::clone(name), Arc::default())).1)
     }
 
     /// Counts the records in acknowledgements that a share partition has applied. Gaps are not counted.
-    pub fn acknowledged(&self, all: &[Acknowledgement]) {
+    pub(crate) fn acknowledged(&self, all: &[Acknowledgement]) {
         for (offsets, kind) in all.iter().flat_map(Acknowledgement::pieces) {
             if let Some(meter) = usize::try_from(kind - 1).ok().and_then(|at| self.share_acknowledgements.get(at)) {
                 meter.mark(usize::try_from(offsets.last.saturating_sub(offsets.first)).map_or(0, |more| more + 1));
@@ -260,7 +260,7 @@ impl Metrics {
     }
 
     /// Counts a served request. `mono_ms` ranges from its arrival to its response.
-    pub fn on_response(&self, request: &'static str, version: i16, mono_ms: Range<u64>) {
+    pub(crate) fn on_response(&self, request: &'static str, version: i16, mono_ms: Range<u64>) {
         let took_ms = u32::try_from(mono_ms.end.saturating_sub(mono_ms.start)).unwrap_or(u32::MAX);
         let mut all = self.requests.get_or_default().lock();
         let requests = all.entry(request).or_default();

@@ -44,7 +44,7 @@ impl RejectionLog {
     }
 
     /// Counts an event of a client, and returns whether the caller is to log it. See [`Repeats::admit`].
-    pub fn admit(&self, address: IpAddr, kind: &str, what: &str) -> bool {
+    pub(crate) fn admit(&self, address: IpAddr, kind: &str, what: &str) -> bool {
         self.rejections.admit(address, kind, what)
     }
 

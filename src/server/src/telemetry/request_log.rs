@@ -58,7 +58,7 @@ pub struct Names {
 }
 
 impl Names {
-    pub fn note(&mut self, resource: Resource<'_>) {
+    pub(crate) fn note(&mut self, resource: Resource<'_>) {
         let (names, name) = match resource {
             Resource::Topic(name) => (&mut self.topics, name),
             Resource::Group(name) => (&mut self.groups, name),
@@ -86,7 +86,7 @@ impl Names {
     }
 
     /// Returns each name quoted, after its kind.
-    pub fn words(&self) -> Vec<String> {
+    pub(crate) fn words(&self) -> Vec<String> {
         let kinds = [("transactional id", &self.transactional_ids), ("group", &self.groups), ("topic", &self.topics)];
         let words = kinds.iter().flat_map(|(kind, names)| names.iter().map(move |name| format!("{kind} {name:?}")));
         words.chain(self.more.then(|| "…".to_owned())).collect()
@@ -98,7 +98,7 @@ pub fn shortened(name: &str) -> String {
 }
 
 impl RequestLog {
-    pub fn add(&self, request: Logged) {
+    pub(crate) fn add(&self, request: Logged) {
         let kept = &mut *self.0.lock();
         let number = kept.all.back().map_or(1, |(last, _)| last + 1);
         if !request.errors.is_empty() || request.fault.is_some() || request.closed.is_some() {

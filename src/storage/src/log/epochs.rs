@@ -102,7 +102,7 @@ impl EpochCache {
     }
 
     /// The newest entry.
-    pub fn latest(&self) -> Option<EpochEntry> {
+    pub(crate) fn latest(&self) -> Option<EpochEntry> {
         self.entries.last().copied()
     }
 
@@ -153,7 +153,7 @@ impl EpochCache {
         changed
     }
 
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.entries.clear();
     }
 }

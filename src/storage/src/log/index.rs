@@ -177,7 +177,11 @@ impl<const N: usize> IndexFile<N> {
     }
 
     /// Returns the number of entries for which `before` holds. These must precede all other entries.
-    pub(crate) fn partition_point(&mut self, files: &LogFiles, mut before: impl FnMut(&[u8; N]) -> bool) -> io::Result<u32> {
+    pub(crate) fn partition_point(
+        &mut self,
+        files: &LogFiles,
+        mut before: impl FnMut(&[u8; N]) -> bool,
+    ) -> io::Result<u32> {
         if self.on_disk > 0 {
             self.open(files)?;
         }
@@ -196,7 +200,11 @@ impl<const N: usize> IndexFile<N> {
 
     /// Prepares a search that runs without the lock. Returns the largest pending entry for which `before` holds, or
     /// else the file and its number of entries.
-    pub(crate) fn search(&mut self, files: &LogFiles, mut before: impl FnMut(&[u8; N]) -> bool) -> io::Result<Search<N>> {
+    pub(crate) fn search(
+        &mut self,
+        files: &LogFiles,
+        mut before: impl FnMut(&[u8; N]) -> bool,
+    ) -> io::Result<Search<N>> {
         let (pending, _) = self.pending.as_chunks::<N>();
         let count = pending.partition_point(|entry| before(entry));
         if let Some(entry) = count.checked_sub(1).and_then(|i| pending.get(i)) {

@@ -198,7 +198,8 @@ impl Log {
     }
 
     /// The id of the topic, if `partition.metadata` or the owner has supplied it.
-    pub fn topic_id(&self) -> Option<Uuid> {
+    #[cfg(test)]
+    pub(crate) fn topic_id(&self) -> Option<Uuid> {
         self.topic_id
     }
 

@@ -51,12 +51,12 @@ pub struct BatchMetadata {
 
 impl BatchMetadata {
     /// Returns the sequence of its first record.
-    pub fn first_seq(&self) -> i32 {
+    pub(crate) fn first_seq(&self) -> i32 {
         decrement_sequence(self.last_seq, self.offset_delta)
     }
 
     /// Returns the offset of its first record.
-    pub fn first_offset(&self) -> i64 {
+    pub(crate) fn first_offset(&self) -> i64 {
         self.last_offset - i64::from(self.offset_delta)
     }
 }
@@ -96,7 +96,8 @@ impl ProducerStateEntry {
     }
 
     /// Returns the batches that are kept to detect duplicates, oldest first.
-    pub fn batches(&self) -> &[BatchMetadata] {
+    #[cfg(test)]
+    pub(crate) fn batches(&self) -> &[BatchMetadata] {
         &self.batches
     }
 
@@ -402,7 +403,12 @@ impl ProducerStateManager {
 
     /// Applies the pending changes after their batches have been written. Returns the completed transactions, each with
     /// the resulting last stable offset. The caller indexes the aborted ones.
-    pub(crate) fn commit(&mut self, pending: &Pending, end_offset: i64, wall_ms: i64) -> SmallVec<[(CompletedTxn, i64); 1]> {
+    pub(crate) fn commit(
+        &mut self,
+        pending: &Pending,
+        end_offset: i64,
+        wall_ms: i64,
+    ) -> SmallVec<[(CompletedTxn, i64); 1]> {
         for entry in &pending.producers {
             let entry = ProducerStateEntry { written_ms: wall_ms, ..*entry };
             match self.producers.get_mut(&entry.producer_id) {

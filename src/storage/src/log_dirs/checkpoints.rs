@@ -173,12 +173,12 @@ pub fn write_clean_shutdown(storage: &dyn Storage, dir: &Path, broker_epoch: i64
 /// later appends, so each log is synced before its first append. After a kill, the marker tells the next process to
 /// make up for those syncs. The marker needs no sync itself: after a power cut, the next process sees only durable
 /// data.
-pub fn begin_truncation(storage: &dyn Storage, dir: &Path) -> io::Result<()> {
+pub(crate) fn begin_truncation(storage: &dyn Storage, dir: &Path) -> io::Result<()> {
     storage.open(&dir.join(TRUNCATING), OpenMode::Create).map(drop)
 }
 
 /// Removes the truncation marker, once all truncated logs are synced.
-pub fn end_truncation(storage: &dyn Storage, dir: &Path) -> io::Result<()> {
+pub(crate) fn end_truncation(storage: &dyn Storage, dir: &Path) -> io::Result<()> {
     storage.remove_file(&dir.join(TRUNCATING))
 }
 

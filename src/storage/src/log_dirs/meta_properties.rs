@@ -85,7 +85,7 @@ impl MetaProperties {
     }
 
     /// Returns the file's content, as `Properties.store` writes it at `now`.
-    pub fn encode(&self, now: Now) -> String {
+    pub(crate) fn encode(&self, now: Now) -> String {
         let mut lines: Vec<_> = self.to_properties().into_iter().collect();
         lines.sort_by_key(|(key, _)| ottla_java::hash_bucket(key, 16));
         let mut out = format!("#\n#{}\n", ottla_java::date_text(now.wall_ms));

@@ -81,7 +81,7 @@ impl LogDirs {
         self.dirs.iter().find(|d| d.path == path)
     }
 
-    pub fn by_id(&self, id: Uuid) -> Option<&LogDir> {
+    pub(crate) fn by_id(&self, id: Uuid) -> Option<&LogDir> {
         self.dirs.iter().find(|d| d.id == Some(id))
     }
 

@@ -32,7 +32,7 @@ impl Checkpoint {
     /// log start offset.
     pub const ALL: [Checkpoint; 3] = [Checkpoint::LogStart, Checkpoint::RecoveryPoint, Checkpoint::HighWatermark];
 
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Checkpoint::LogStart => LOG_START_OFFSET,
             Checkpoint::RecoveryPoint => RECOVERY_POINT,
@@ -84,7 +84,7 @@ impl Written {
 
 impl LogCheckpoints {
     /// Creates the state for `dir`, which may hold a clean shutdown marker. Reads nothing yet.
-    pub fn new(dir: impl Into<PathBuf>) -> LogCheckpoints {
+    pub(crate) fn new(dir: impl Into<PathBuf>) -> LogCheckpoints {
         LogCheckpoints {
             dir: dir.into(),
             written: None,
@@ -105,7 +105,7 @@ impl LogCheckpoints {
         Ok(())
     }
 
-    pub fn dir(&self) -> &Path {
+    pub(crate) fn dir(&self) -> &Path {
         &self.dir
     }
 
@@ -136,7 +136,12 @@ impl LogCheckpoints {
     }
 
     /// Writes the offsets `now` to a checkpoint, unless it already has them.
-    pub fn write(&mut self, storage: &dyn Storage, checkpoint: Checkpoint, now: Offsets) -> Result<(), StorageError> {
+    pub(crate) fn write(
+        &mut self,
+        storage: &dyn Storage,
+        checkpoint: Checkpoint,
+        now: Offsets,
+    ) -> Result<(), StorageError> {
         if *self.written(storage)?.of(checkpoint) == now {
             return Ok(());
         }
@@ -172,7 +177,11 @@ impl LogCheckpoints {
     }
 
     /// Removes the partitions that `keep` rejects. All checkpoints are tried; the first error is returned.
-    pub fn retain(&mut self, storage: &dyn Storage, keep: impl Fn(&(String, i32)) -> bool) -> Result<(), StorageError> {
+    pub(crate) fn retain(
+        &mut self,
+        storage: &dyn Storage,
+        keep: impl Fn(&(String, i32)) -> bool,
+    ) -> Result<(), StorageError> {
         let mut result = Ok(());
         for checkpoint in Checkpoint::ALL {
             let mut now = self.written(storage)?.of(checkpoint).clone();
@@ -210,7 +219,7 @@ impl LogCheckpoints {
 
     /// Lowers the offsets of logs that are about to be truncated. Other entries keep their old values: a newer recovery
     /// point is valid only if the matching log start offset is checkpointed too.
-    pub fn lower(
+    pub(crate) fn lower(
         &mut self,
         storage: &dyn Storage,
         checkpoint: Checkpoint,

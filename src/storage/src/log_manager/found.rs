@@ -46,7 +46,7 @@ impl KnownLog {
     }
 
     /// Captures the state of a log that goes offline.
-    pub fn of(log: &Log, directory: usize, clean: bool) -> KnownLog {
+    pub(crate) fn of(log: &Log, directory: usize, clean: bool) -> KnownLog {
         let [log_start_offset, recovery_point, high_watermark] = Checkpoint::ALL.map(|checkpoint| checkpoint.of(log));
         let known =
             KnownLog { directory, recovery_point, log_start_offset, high_watermark, clean, ..KnownLog::default() };
@@ -63,7 +63,7 @@ impl KnownLog {
     }
 
     /// Whether this log allows its directory to be marked as cleanly shut down.
-    pub fn is_clean(&self) -> bool {
+    pub(crate) fn is_clean(&self) -> bool {
         self.clean || self.is_new
     }
 

@@ -35,7 +35,7 @@ pub use confirmation::{Confirmation, SegmentIds};
 pub use lineage::{Part, TieredLog};
 pub use segment::{Event, RemoteSegment, SegmentKey, State, Update, metadata_key};
 pub use segments::RemoteSegments;
-pub use span::{Continuation, Span, loading_bytes};
 pub(crate) use span::SPAN_BYTES;
+pub use span::{Continuation, Span, loading_bytes};
 pub use tasks::{RemoteLogStats, Repair};
 pub use window::{AbortSearch, CorruptSegment, Parsed, Window};

@@ -88,7 +88,7 @@ impl RemoteSegment {
     }
 
     /// Returns each leader epoch with its offsets.
-    pub fn spans(&self) -> impl DoubleEndedIterator<Item = (i32, Range<i64>)> {
+    pub(crate) fn spans(&self) -> impl DoubleEndedIterator<Item = (i32, Range<i64>)> {
         let end_of = |at: usize| self.epochs.get(at + 1).map_or(self.offsets.end, |next| next.start_offset);
         let spans = self.epochs.iter().enumerate().map(move |(at, it)| (it.epoch, it.start_offset..end_of(at)));
         spans.filter(|(_, offsets)| !offsets.is_empty())

@@ -95,7 +95,7 @@ impl RemoteSegments {
     }
 
     /// Orders segments by when they reached their present state. Unlike timestamps it does not depend on clocks.
-    pub fn rank(&self, segment: &RemoteSegment) -> u64 {
+    pub(crate) fn rank(&self, segment: &RemoteSegment) -> u64 {
         self.starts.get(&segment.key.id).map_or(0, |(_, rank)| *rank)
     }
 

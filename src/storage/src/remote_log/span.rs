@@ -49,7 +49,7 @@ impl Span {
 
     /// Returns the first span of `part` that follows the window that ended at `after`. Returns `None` if no bytes
     /// remain, or if the position has to be looked up in an index.
-    pub fn after(after: &Continuation, part: &Part) -> Option<Span> {
+    pub(crate) fn after(after: &Continuation, part: &Part) -> Option<Span> {
         if after.segment == part.segment.key.id {
             Span::new(part, after.position + after.rest.len() as u64, SPAN_BYTES, after.chunk_bytes)
         } else {
@@ -58,7 +58,7 @@ impl Span {
     }
 
     /// Returns the following span. `part_at` finds the part of a remote offset.
-    pub fn next(&self, part_at: impl Fn(i64) -> Option<Part>) -> Option<Span> {
+    pub(crate) fn next(&self, part_at: impl Fn(i64) -> Option<Part>) -> Option<Span> {
         Span::new(&self.part, self.range.end, SPAN_BYTES, self.chunk_bytes)
             .or_else(|| Span::first(&part_at(self.part.offsets.end)?, self.chunk_bytes))
     }
@@ -76,7 +76,7 @@ impl Span {
         (self.range.end - self.range.start + self.range.start % self.chunk_bytes) as usize
     }
     /// Returns the memory that the download takes: compressed bytes live beside their output for a while.
-    pub fn loading_bytes(&self) -> usize {
+    pub(crate) fn loading_bytes(&self) -> usize {
         self.held_bytes().saturating_mul(if self.chunk_bytes > 1 { 2 } else { 1 })
     }
 }

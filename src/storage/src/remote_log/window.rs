@@ -183,7 +183,7 @@ impl Window {
     }
 
     /// Whether [`Window::read`] has returned its last batch.
-    pub fn is_drained(&self) -> bool {
+    pub(crate) fn is_drained(&self) -> bool {
         self.is_drained.load(Ordering::Relaxed)
     }
 

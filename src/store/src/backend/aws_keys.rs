@@ -105,7 +105,11 @@ pub(super) struct Chain<'a> {
 
 impl<'a> Chain<'a> {
     /// `settings` are those of the plugin below `storage.`. They override the variables one by one.
-    pub(super) fn new(environment: Environment<'a>, settings: &BTreeMap<String, String>, profile: Option<&str>) -> Chain<'a> {
+    pub(super) fn new(
+        environment: Environment<'a>,
+        settings: &BTreeMap<String, String>,
+        profile: Option<&str>,
+    ) -> Chain<'a> {
         // `AWS_SESSION_TOKEN` is valid only with the access key from the environment.
         let has_own_key = settings.contains_key("aws.access.key.id");
         let valid =

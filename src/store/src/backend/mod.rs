@@ -51,7 +51,11 @@ pub(crate) struct Backend {
 }
 
 impl Backend {
-    pub(crate) fn of(settings: &Settings, environment: Environment<'_>, timeouts: Timeouts) -> Result<Backend, ConfigError> {
+    pub(crate) fn of(
+        settings: &Settings,
+        environment: Environment<'_>,
+        timeouts: Timeouts,
+    ) -> Result<Backend, ConfigError> {
         let (scheme, place, prefix) = location(settings)?;
         let name = format!("{scheme}://{place}");
         let mut keys = settings.below("storage.");

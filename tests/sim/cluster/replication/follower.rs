@@ -321,7 +321,14 @@ impl World {
         full.into_iter().try_for_each(|key| self.leave_out(id, leader, key))
     }
 
-    pub(crate) fn on_range_response(&mut self, id: i32, leader: i32, key: Key, asked: &FetchPosition, reply: Reply) -> Run {
+    pub(crate) fn on_range_response(
+        &mut self,
+        id: i32,
+        leader: i32,
+        key: Key,
+        asked: &FetchPosition,
+        reply: Reply,
+    ) -> Run {
         if self.bug == Some(Bug::WaitsForSilentLeader) {
             self.process(id)?.fetchers.entry(leader).or_default().call = None;
             self.due(id, 0, 2, Task::Fetch(leader));

@@ -35,7 +35,11 @@ pub(super) struct Volumes<'a> {
 impl<'a> Volumes<'a> {
     /// Loads the directories, and rejects those of another cluster or node. Cleans up after an interrupted move of the
     /// metadata log.
-    pub(super) fn find(config: &'a NodeConfig, storage: &'a dyn Storage, cluster_id: String) -> Result<Self, StartError> {
+    pub(super) fn find(
+        config: &'a NodeConfig,
+        storage: &'a dyn Storage,
+        cluster_id: String,
+    ) -> Result<Self, StartError> {
         let volumes = Volumes { config, storage, cluster_id, ensemble: load(config, storage) };
         volumes.ensemble.verify_formatted(Some(&volumes.cluster_id), config.node_id).map_err(failed)?;
         metadata_move::settle(storage, &Vec::from_iter(volumes.dirs())).map_err(failed)?;

@@ -122,7 +122,13 @@ impl TestControls {
     }
 
     /// Returns the body of the response.
-    pub(crate) async fn handle(self: Arc<Self>, user: &User, method: &Method, path: &str, body: Value) -> HttpResult<Bytes> {
+    pub(crate) async fn handle(
+        self: Arc<Self>,
+        user: &User,
+        method: &Method,
+        path: &str,
+        body: Value,
+    ) -> HttpResult<Bytes> {
         let route = path.trim_start_matches("/control").trim_matches('/');
         if method == Method::POST && route == "records" {
             return Box::pin(records::read(&self.node, user, &self.waits, &self.allowances, body)).await;

@@ -140,7 +140,12 @@ pub(super) struct Nodes {
 }
 
 impl Nodes {
-    pub(super) fn new(node: &Arc<Node>, local: Arc<dyn LocalNode>, peers: &BTreeMap<i32, String>, user: &User) -> Nodes {
+    pub(super) fn new(
+        node: &Arc<Node>,
+        local: Arc<dyn LocalNode>,
+        peers: &BTreeMap<i32, String>,
+        user: &User,
+    ) -> Nodes {
         let authorization = user.authorization.clone();
         Nodes { node: Arc::clone(node), local, peers: peers.clone(), authorization, unreached: BTreeSet::new() }
     }

@@ -35,12 +35,12 @@ pub const VARIABLE: &str = "OTTLA_SCHEMA_REGISTRY";
 pub(crate) const LEVEL_VARIABLE: &str = "OTTLA_SCHEMA_COMPATIBILITY";
 
 /// Binds `PORT` on loopback, or `HOST:PORT`.
-pub fn bind(address: &str) -> Result<Bound, BindError> {
+pub(crate) fn bind(address: &str) -> Result<Bound, BindError> {
     http::bind(address, "the schema registry", &format!("--schema-registry, {VARIABLE}"))
 }
 
 /// Starts serving on the current runtime. Returns the URL.
-pub fn open(Bound { sockets, address, hosts, url }: Bound, node: &Arc<Node>) -> io::Result<String> {
+pub(crate) fn open(Bound { sockets, address, hosts, url }: Bound, node: &Arc<Node>) -> io::Result<String> {
     let chosen = listener::choose(node);
     // Use `localhost` with TLS, because certificates usually list host names and rarely IP addresses.
     let secured = || url.replace("http://", "https://").replace("//127.0.0.1:", "//localhost:");

@@ -55,8 +55,8 @@ pub(super) use files::file;
 // The test controls read records with the same code.
 pub(super) use allowance::Allowances;
 pub(crate) use committed::{Committed, RECORDS_MAX};
-pub(super) use exact::{Key, Selector, Skipped};
 pub(crate) use exact::document;
+pub(super) use exact::{Key, Selector, Skipped};
 pub(crate) use transactions::{describe as describe_transactions, ids as transaction_ids};
 
 #[derive(Debug)]

@@ -246,7 +246,13 @@ impl Scan {
 
     /// Scans the responses for the partitions in `asked`. Each gets an equal share of `time`, and none is started after
     /// `deadline`. Returns false if no partition returned records or an error.
-    pub(super) fn consume(&mut self, asked: &[i32], fetched: Vec<PartitionData>, time: Duration, deadline: Instant) -> bool {
+    pub(super) fn consume(
+        &mut self,
+        asked: &[i32],
+        fetched: Vec<PartitionData>,
+        time: Duration,
+        deadline: Instant,
+    ) -> bool {
         let mut fetched: BTreeMap<_, _> = fetched.into_iter().map(|it| (it.partition_index, it)).collect();
         let share = time / asked.len().max(1) as u32;
         let mut has_moved = false;

@@ -53,11 +53,18 @@ pub(super) fn describe_configs(
 }
 
 /// Returns the settings of the broker at `server`. A broker describes only itself, and its id is not known here.
-pub(super) fn describe_broker(server: &str, metadata: &MetadataResponse) -> Result<Vec<DescribeConfigsResourceResult>, Error> {
+pub(super) fn describe_broker(
+    server: &str,
+    metadata: &MetadataResponse,
+) -> Result<Vec<DescribeConfigsResourceResult>, Error> {
     describe_configs(server, Kind::Broker, &Vec::from_iter(metadata.brokers.iter().map(|it| it.node_id.0.to_string())))
 }
 
-pub(super) fn alter_request(kind: Kind, names: &[&str], changes: &[(OpType, &str, &str)]) -> IncrementalAlterConfigsRequest {
+pub(super) fn alter_request(
+    kind: Kind,
+    names: &[&str],
+    changes: &[(OpType, &str, &str)],
+) -> IncrementalAlterConfigsRequest {
     let configs = changes.iter().map(|&(operation, name, value)| {
         AlterableConfig::default()
             .with_config_operation(operation as i8)

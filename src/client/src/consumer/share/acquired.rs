@@ -25,7 +25,12 @@ pub(super) struct Acquired {
 }
 
 impl Acquired {
-    pub(super) fn new(topic_id: Uuid, partition: TopicPartition, data: PartitionData, config: &ConsumerConfig) -> Acquired {
+    pub(super) fn new(
+        topic_id: Uuid,
+        partition: TopicPartition,
+        data: PartitionData,
+        config: &ConsumerConfig,
+    ) -> Acquired {
         let mut ranges = data.acquired_records;
         ranges.retain(|range| range.first_offset <= range.last_offset);
         ranges.sort_unstable_by_key(|range| std::cmp::Reverse(range.first_offset));

@@ -28,7 +28,12 @@ pub(super) struct Member {
 
 impl Member {
     /// Joins the group and publishes each assignment. Returns only with a fatal error.
-    pub(super) async fn run(self, client: Client, topic: String, assignment: watch::Sender<Option<Assignment>>) -> Error {
+    pub(super) async fn run(
+        self,
+        client: Client,
+        topic: String,
+        assignment: watch::Sender<Option<Assignment>>,
+    ) -> Error {
         let mut request = self.request(JOIN_EPOCH).with_subscribed_topic_names(Some(vec![text(&topic).into()]));
         let (mut backoff, mut pauses) = (Backoff::new(client.config()), 0..8);
         loop {

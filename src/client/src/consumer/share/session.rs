@@ -45,7 +45,13 @@ struct Open {
 }
 
 impl ShareSession {
-    pub(super) fn new(client: &Client, config: &Arc<ConsumerConfig>, member: &Member, topic: &str, node: i32) -> ShareSession {
+    pub(super) fn new(
+        client: &Client,
+        config: &Arc<ConsumerConfig>,
+        member: &Member,
+        topic: &str,
+        node: i32,
+    ) -> ShareSession {
         let (client, config, member) = (client.clone(), Arc::clone(config), member.clone());
         ShareSession { node, client, config, member, topic: topic.to_owned(), open: None }
     }

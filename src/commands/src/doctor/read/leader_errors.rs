@@ -24,7 +24,13 @@ impl<'a> LeaderErrors<'a> {
 
     /// Records a partition's error code, and returns true if it is no error. `permission` is the one that the request
     /// needs.
-    pub(super) fn note(&mut self, check: &'static str, partition: &TopicPartition, code: i16, permission: Permission) -> bool {
+    pub(super) fn note(
+        &mut self,
+        check: &'static str,
+        partition: &TopicPartition,
+        code: i16,
+        permission: Permission,
+    ) -> bool {
         if code == codes::KAFKA_STORAGE_ERROR {
             self.offline.insert(partition.clone());
             return false;

@@ -70,7 +70,11 @@ impl Link {
         })
     }
 
-    pub(super) async fn send<R: Request>(&mut self, request: &R, versions: RangeInclusive<i16>) -> Result<R::Response, Cause> {
+    pub(super) async fn send<R: Request>(
+        &mut self,
+        request: &R,
+        versions: RangeInclusive<i16>,
+    ) -> Result<R::Response, Cause> {
         if let Some(failure) = &self.failure {
             return Err(failure.clone());
         }

@@ -27,7 +27,7 @@ const INDEX_MAX: u64 = u64::MAX / 2;
 
 impl RaftNode {
     /// Handles a message from another voter. An invalid one is dropped.
-    pub fn step(&mut self, mut message: PeerMessage, now: Now) -> Result<(), RaftError> {
+    pub(crate) fn step(&mut self, mut message: PeerMessage, now: Now) -> Result<(), RaftError> {
         self.check()?;
         let Some(from) = self.sender(&message) else {
             if self.is_for_former_directory(&message) {
@@ -81,7 +81,7 @@ impl RaftNode {
     }
 
     /// Notes that recent messages to a node may have been lost.
-    pub fn unreachable(&mut self, node_id: i32) {
+    pub(crate) fn unreachable(&mut self, node_id: i32) {
         for id in self.raft_ids(node_id) {
             self.raw.report_unreachable(id);
             // Does nothing unless a snapshot is being sent.
@@ -91,7 +91,7 @@ impl RaftNode {
 
     /// Notes that a node's process has ended. If it led, the voters campaign within a few ticks, in turn so that they
     /// do not split the vote.
-    pub fn gone(&mut self, node_id: i32) {
+    pub(crate) fn gone(&mut self, node_id: i32) {
         let own = self.identity.node_id;
         if self.is_leader() || self.leader_id() != Some(node_id) {
             return;
@@ -105,7 +105,7 @@ impl RaftNode {
     }
 
     /// Reports whether a snapshot was sent to a node. Raft sends it nothing else until then.
-    pub fn snapshot_sent(&mut self, node_id: i32, ok: bool) {
+    pub(crate) fn snapshot_sent(&mut self, node_id: i32, ok: bool) {
         for id in self.raft_ids(node_id) {
             self.raw.report_snapshot(id, if ok { SnapshotStatus::Finish } else { SnapshotStatus::Failure });
         }

@@ -24,7 +24,7 @@ impl RaftNode {
 
     /// Performs the pending work: writes entries and votes, and appends committed batches to the metadata log. Call
     /// [`RaftNode::begin_sync`] next.
-    pub fn process(&mut self, now: Now) -> Result<Progress, RaftError> {
+    pub(crate) fn process(&mut self, now: Now) -> Result<Progress, RaftError> {
         self.check()?;
         let mut progress = Progress { installed: self.inherited.take(), ..Progress::default() };
         let mut messages = Vec::new();

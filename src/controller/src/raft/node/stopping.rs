@@ -21,7 +21,7 @@ impl RaftNode {
     }
 
     /// Whether [`Self::begin_stop`] was called.
-    pub fn is_stopping(&self) -> bool {
+    pub(crate) fn is_stopping(&self) -> bool {
         self.is_stopping
     }
 

@@ -109,7 +109,7 @@ impl RaftNode {
     }
 
     /// Completes a sync. [`RaftNode::process`] then sends the messages that waited for it.
-    pub fn synced(&mut self, sync: &NodeSync, now: Now) -> Result<(), RaftError> {
+    pub(crate) fn synced(&mut self, sync: &NodeSync, now: Now) -> Result<(), RaftError> {
         self.check()?;
         let begun_ms = self.unsynced.begun_ms.take().unwrap_or(now.mono_ms);
         self.unsynced.last_duration_ms = now.mono_ms.saturating_sub(begun_ms);

@@ -95,7 +95,7 @@ pub struct ClassicGroup {
 
 impl ClassicGroup {
     /// A group without members.
-    pub fn new(group_id: Arc<str>, wall_ms: i64) -> ClassicGroup {
+    pub(crate) fn new(group_id: Arc<str>, wall_ms: i64) -> ClassicGroup {
         ClassicGroup {
             group_id,
             state: ClassicGroupState::Empty,
@@ -118,7 +118,7 @@ impl ClassicGroup {
     }
 
     /// The group that a GroupMetadata record describes.
-    pub fn from_record(group_id: Arc<str>, value: GroupMetadataValue, memory: &Arc<Memory>) -> ClassicGroup {
+    pub(crate) fn from_record(group_id: Arc<str>, value: GroupMetadataValue, memory: &Arc<Memory>) -> ClassicGroup {
         let mut group = ClassicGroup::new(group_id, value.current_state_timestamp);
         group.current_state_timestamp_ms =
             (value.current_state_timestamp != -1).then_some(value.current_state_timestamp);
@@ -157,7 +157,7 @@ impl ClassicGroup {
     }
 
     /// The record of this generation, with the assignment that the leader gave.
-    pub fn to_record(&self, assignment: impl Fn(&ClassicGroupMember) -> Bytes) -> CoordinatorRecord {
+    pub(crate) fn to_record(&self, assignment: impl Fn(&ClassicGroupMember) -> Bytes) -> CoordinatorRecord {
         let protocol = self.protocol_name.as_deref().unwrap_or_default();
         let members = self.members.values().map(|member| MemberMetadata {
             member_id: member.member_id.to_string(),
@@ -181,12 +181,13 @@ impl ClassicGroup {
     }
 
     /// Whether the group was created by offset commits alone.
+    #[cfg(test)]
     pub(crate) fn is_simple(&self) -> bool {
         self.protocol_type.is_none() && self.state == ClassicGroupState::Empty && self.pending_join_members.is_empty()
     }
 
     /// Whether the member leads.
-    pub fn is_leader(&self, member_id: &str) -> bool {
+    pub(crate) fn is_leader(&self, member_id: &str) -> bool {
         self.leader.as_deref() == Some(member_id)
     }
 
@@ -206,7 +207,7 @@ impl ClassicGroup {
     }
 
     /// The longest of the members' rebalance timeouts, in milliseconds.
-    pub fn rebalance_timeout_ms(&self) -> u64 {
+    pub(crate) fn rebalance_timeout_ms(&self) -> u64 {
         self.members.values().map(|member| member.rebalance_timeout_ms.max(0).unsigned_abs()).max().unwrap_or(0).into()
     }
 
@@ -216,7 +217,7 @@ impl ClassicGroup {
     }
 
     /// Adds or replaces a member, which becomes the leader if the group has none.
-    pub fn insert(&mut self, member: ClassicGroupMember) {
+    pub(crate) fn insert(&mut self, member: ClassicGroupMember) {
         let member_id = member.member_id.clone();
         if let Some(instance_id) = &member.group_instance_id {
             self.static_members.insert(instance_id.clone(), member_id.clone());
@@ -232,7 +233,7 @@ impl ClassicGroup {
     }
 
     /// Removes a member or a pending id. If the leader is removed, the next member leads.
-    pub fn remove(&mut self, member_id: &str) -> Option<ClassicGroupMember> {
+    pub(crate) fn remove(&mut self, member_id: &str) -> Option<ClassicGroupMember> {
         self.pending_join_members.remove(member_id);
         self.pending_sync_members.remove(member_id);
         let removed = self.members.shift_remove(member_id);
@@ -419,7 +420,7 @@ impl ClassicGroup {
 
     /// Whether the group consumes a topic. When a `consumer` group's subscriptions could not be read it may consume
     /// any.
-    pub fn is_subscribed_to(&self, topic: &str) -> bool {
+    pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         match &self.subscribed_topics {
             Some(topics) => topics.contains(topic),
             None => self.uses_consumer_protocol(),

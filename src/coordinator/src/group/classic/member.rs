@@ -34,17 +34,17 @@ pub struct ClassicGroupMember {
 
 impl ClassicGroupMember {
     /// Whether the member has a `group.instance.id`.
-    pub fn is_static(&self) -> bool {
+    pub(crate) fn is_static(&self) -> bool {
         self.group_instance_id.is_some()
     }
 
     /// The member's metadata for a protocol.
-    pub fn metadata(&self, protocol: &str) -> Option<&Bytes> {
+    pub(crate) fn metadata(&self, protocol: &str) -> Option<&Bytes> {
         self.protocols.iter().find(|p| p.name == protocol).map(|p| &p.metadata)
     }
 
     /// The first of the member's protocols that is a candidate.
-    pub fn vote(&self, is_candidate: impl Fn(&str) -> bool) -> Option<&str> {
+    pub(crate) fn vote(&self, is_candidate: impl Fn(&str) -> bool) -> Option<&str> {
         self.protocols.iter().map(|p| p.name.as_str()).find(|name| is_candidate(name))
     }
 
@@ -54,7 +54,7 @@ impl ClassicGroupMember {
     }
 
     /// The member as DescribeGroups shows it.
-    pub fn describe(&self, protocol: Option<&str>) -> DescribedMember {
+    pub(crate) fn describe(&self, protocol: Option<&str>) -> DescribedMember {
         DescribedMember {
             member_id: self.member_id.to_string(),
             group_instance_id: self.group_instance_id.as_deref().map(str::to_owned),

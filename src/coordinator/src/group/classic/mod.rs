@@ -11,8 +11,8 @@ mod member;
 mod membership;
 mod rebalance;
 
-pub use group::{ClassicGroup, ClassicGroupState};
 pub(crate) use group::CONSUMER_PROTOCOL_TYPE;
+pub use group::{ClassicGroup, ClassicGroupState};
 pub(super) use join::{FIRST_VERSION_WITH_MEMBER_ID_REQUIRED, Join, StaticMemberWrite};
 pub use member::ClassicGroupMember;
 pub(super) use membership::SyncWrite;

@@ -7,7 +7,7 @@ use crate::group::modern::{Assigned, Assignment, CurrentAssignment, MemberState,
 
 impl CurrentAssignment<Partitions> {
     /// Returns the partitions that no other member may get yet.
-    pub fn held(&self) -> impl Iterator<Item = &Assigned> {
+    pub(crate) fn held(&self) -> impl Iterator<Item = &Assigned> {
         self.assigned.all().iter().chain(self.pending_revocation.all())
     }
 }

@@ -47,7 +47,7 @@ pub struct MembershipConfig {
 }
 
 impl MembershipConfig {
-    pub fn new(kind: GroupType) -> MembershipConfig {
+    pub(crate) fn new(kind: GroupType) -> MembershipConfig {
         MembershipConfig {
             kind,
             node_id: -1,
@@ -58,11 +58,11 @@ impl MembershipConfig {
         }
     }
 
-    pub fn session_timeout_ms(&self, image: &MetadataImage, group_id: &str) -> i32 {
+    pub(crate) fn session_timeout_ms(&self, image: &MetadataImage, group_id: &str) -> i32 {
         self.session_timeout.or_set(self.number(configs_of(image, group_id), "", "session.timeout.ms"))
     }
 
-    pub fn heartbeat_interval_ms(&self, image: &MetadataImage, group_id: &str) -> i32 {
+    pub(crate) fn heartbeat_interval_ms(&self, image: &MetadataImage, group_id: &str) -> i32 {
         self.heartbeat_interval.or_set(self.number(configs_of(image, group_id), "", "heartbeat.interval.ms"))
     }
 
@@ -75,7 +75,7 @@ impl MembershipConfig {
     }
 
     /// Rejects a new member if the group is already at its maximum size.
-    pub fn check_size(&self, members: usize) -> Result<(), ApiError> {
+    pub(crate) fn check_size(&self, members: usize) -> Result<(), ApiError> {
         if members < self.max_size {
             return Ok(());
         }

@@ -31,7 +31,7 @@ pub struct Partitions(Vec<Assigned>);
 impl Partitions {
     pub(crate) const EMPTY: Partitions = Partitions(Vec::new());
 
-    pub fn new(mut all: Vec<Assigned>) -> Partitions {
+    pub(crate) fn new(mut all: Vec<Assigned>) -> Partitions {
         all.sort_unstable();
         all.dedup_by_key(|one| (one.topic_id, one.partition));
         all.shrink_to_fit();
@@ -57,7 +57,7 @@ impl Partitions {
         &from[..from.partition_point(|one| one.topic_id == topic_id)]
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
@@ -65,7 +65,7 @@ impl Partitions {
         &self.0
     }
 
-    pub fn get(&self, topic_id: Uuid, partition: i32) -> Option<&Assigned> {
+    pub(crate) fn get(&self, topic_id: Uuid, partition: i32) -> Option<&Assigned> {
         let at = self.0.binary_search_by_key(&(topic_id, partition), |one| (one.topic_id, one.partition));
         self.0.get(at.ok()?)
     }
@@ -75,23 +75,23 @@ impl Partitions {
         self.get(one.topic_id, one.partition).is_some()
     }
 
-    pub fn has_topic(&self, topic_id: Uuid) -> bool {
+    pub(crate) fn has_topic(&self, topic_id: Uuid) -> bool {
         self.0.binary_search_by_key(&topic_id, |one| one.topic_id).is_ok()
     }
 
     /// Splits the set into the partitions that satisfy `passes` and the rest.
-    pub fn split(&self, passes: &dyn Fn(&Assigned) -> bool) -> (Partitions, Partitions) {
+    pub(crate) fn split(&self, passes: &dyn Fn(&Assigned) -> bool) -> (Partitions, Partitions) {
         let (passed, others) = self.0.iter().partition(|one| passes(one));
         (Partitions(passed), Partitions(others))
     }
 
-    pub fn with(&self, more: &[Assigned]) -> Partitions {
+    pub(crate) fn with(&self, more: &[Assigned]) -> Partitions {
         Partitions::new([&self.0, more].concat())
     }
 
     /// Topics, and the partitions of each, in the order of Java's hash maps. That is the order of Kafka's records and
     /// responses.
-    pub fn by_topic(&self) -> Vec<(Uuid, Vec<Assigned>)> {
+    pub(crate) fn by_topic(&self) -> Vec<(Uuid, Vec<Assigned>)> {
         let chunks = self.0.chunk_by(|one, next| one.topic_id == next.topic_id);
         let mut topics: Vec<_> = chunks.map(|chunk| (chunk[0].topic_id, chunk.to_vec())).collect();
         ottla_java::hash_order(&mut topics, |(topic_id, _)| ottla_java::uuid_hash(*topic_id));
@@ -114,7 +114,7 @@ impl Partitions {
     }
 
     /// The memory that the partitions take.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         size_of_val(self.all())
     }
 }

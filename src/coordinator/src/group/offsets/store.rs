@@ -37,7 +37,7 @@ pub struct OffsetAndMetadata {
 
 impl OffsetAndMetadata {
     /// The committed offset in the record at `record_offset`.
-    pub fn from_record(record_offset: i64, value: OffsetCommitValue) -> OffsetAndMetadata {
+    pub(crate) fn from_record(record_offset: i64, value: OffsetCommitValue) -> OffsetAndMetadata {
         OffsetAndMetadata {
             offset: value.offset,
             leader_epoch: value.leader_epoch.max(-1),
@@ -74,12 +74,12 @@ pub struct OffsetStore {
 
 impl OffsetStore {
     /// The latest offset.
-    pub fn latest(&self, group: &str, topic: &str, partition: i32) -> Option<&OffsetAndMetadata> {
+    pub(crate) fn latest(&self, group: &str, topic: &str, partition: i32) -> Option<&OffsetAndMetadata> {
         self.stable.get(group)?.get(topic)?.get(&partition)?.latest()
     }
 
     /// The offset at the high watermark.
-    pub fn committed(&self, group: &str, topic: &str, partition: i32) -> Option<&OffsetAndMetadata> {
+    pub(crate) fn committed(&self, group: &str, topic: &str, partition: i32) -> Option<&OffsetAndMetadata> {
         self.stable.get(group)?.get(topic)?.get(&partition)?.committed()
     }
 
@@ -113,7 +113,7 @@ impl OffsetStore {
 
     /// Every (group, topic, partition, topic id) of the latest offsets of some topics. For a partition without such an
     /// offset, each open transaction that has one counts.
-    pub fn of_topics<'a>(
+    pub(crate) fn of_topics<'a>(
         &'a self,
         is_asked_for: impl Fn(&str) -> bool + Copy + 'a,
     ) -> impl Iterator<Item = (&'a Arc<str>, &'a Arc<str>, i32, Uuid)> + 'a {
@@ -128,7 +128,7 @@ impl OffsetStore {
     }
 
     /// Whether a transaction that is still open has an offset of this partition.
-    pub fn is_open(&self, group: &str, topic: &str, partition: i32) -> bool {
+    pub(crate) fn is_open(&self, group: &str, topic: &str, partition: i32) -> bool {
         self.open
             .get(group)
             .and_then(|topics| topics.get(topic))
@@ -146,7 +146,14 @@ impl OffsetStore {
 
     /// Replays an offset outside transactions; `None` is a tombstone, which also removes the partition's offsets from
     /// open transactions.
-    pub fn put(&mut self, log_offset: i64, group: &str, topic: &str, partition: i32, value: Option<OffsetAndMetadata>) {
+    pub(crate) fn put(
+        &mut self,
+        log_offset: i64,
+        group: &str,
+        topic: &str,
+        partition: i32,
+        value: Option<OffsetAndMetadata>,
+    ) {
         if value.is_none() {
             self.clear_open(group, topic, partition);
             if self.latest(group, topic, partition).is_none() {
@@ -180,7 +187,7 @@ impl OffsetStore {
     }
 
     /// Replays the end of a producer's transaction.
-    pub fn end_transaction(&mut self, marker_offset: i64, producer_id: i64, result: TransactionResult) {
+    pub(crate) fn end_transaction(&mut self, marker_offset: i64, producer_id: i64, result: TransactionResult) {
         let Some(groups) = self.transactional.remove(&producer_id) else { return };
         for (group, topics) in groups {
             for (topic, partitions) in topics {
@@ -199,7 +206,7 @@ impl OffsetStore {
     }
 
     /// Advances the high watermark, which makes the changes below it visible to committed reads.
-    pub fn commit(&mut self, high_watermark: i64) {
+    pub(crate) fn commit(&mut self, high_watermark: i64) {
         self.high_watermark = high_watermark;
         while let Some((_, group, topic, partition)) =
             self.uncommitted.pop_front_if(|(offset, ..)| *offset < high_watermark)

@@ -70,7 +70,8 @@ impl GroupCoordinator {
     }
 
     /// Applies changed settings. Timers that are set keep their deadlines.
-    pub fn set_config(&mut self, config: GroupConfig) {
+    #[cfg(test)]
+    pub(crate) fn set_config(&mut self, config: GroupConfig) {
         self.config = config;
     }
 

@@ -137,7 +137,7 @@ impl GroupCoordinator {
     }
 
     /// Ids of all groups at the end of the log.
-    pub fn group_ids(&self) -> impl Iterator<Item = &Arc<str>> {
+    pub(crate) fn group_ids(&self) -> impl Iterator<Item = &Arc<str>> {
         self.groups.iter_latest().map(|(group_id, _)| group_id)
     }
 

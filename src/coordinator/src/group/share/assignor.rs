@@ -11,7 +11,7 @@ use crate::group::modern::{Assigned, Partitions};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The assignor's name in `group.share.assignors`.
-pub const NAME: &str = "simple";
+pub(crate) const NAME: &str = "simple";
 
 /// A member as the assignor sees it.
 #[derive(Clone, Copy, Debug)]

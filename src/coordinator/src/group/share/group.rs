@@ -116,7 +116,7 @@ impl ShareGroup {
     }
 
     /// The partitions that may be assigned.
-    pub fn initialized(&self) -> &Partitions {
+    pub(crate) fn initialized(&self) -> &Partitions {
         &self.states().initialized
     }
 

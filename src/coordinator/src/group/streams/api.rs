@@ -115,7 +115,7 @@ pub struct EndpointToPartitions {
 
 impl EndpointToPartitions {
     /// How many partitions the endpoint serves.
-    pub fn partition_count(&self) -> usize {
+    pub(crate) fn partition_count(&self) -> usize {
         self.active.iter().chain(&self.standby).map(|(_, partitions)| partitions.len()).sum()
     }
 }

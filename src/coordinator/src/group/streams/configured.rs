@@ -45,7 +45,10 @@ enum Fault {
 pub(super) type PartitionCount<'a> = &'a dyn Fn(&str) -> Option<i32>;
 
 impl ConfiguredTopology {
-    pub fn new(topology: &Topology, partition_count: PartitionCount<'_>) -> Result<ConfiguredTopology, ApiError> {
+    pub(crate) fn new(
+        topology: &Topology,
+        partition_count: PartitionCount<'_>,
+    ) -> Result<ConfiguredTopology, ApiError> {
         let mut parts: Vec<&Subtopology> = topology.subtopologies.iter().collect();
         ottla_java::hash_order(&mut parts, |part| ottla_java::string_hash(&part.subtopology_id));
         let mut counter = Counter { parts, partition_count, decided: BTreeMap::new() };
@@ -58,7 +61,7 @@ impl ConfiguredTopology {
         Ok(configured)
     }
 
-    pub fn tasks_of(&self, subtopology: &str) -> Option<i32> {
+    pub(crate) fn tasks_of(&self, subtopology: &str) -> Option<i32> {
         let at = self.subtopologies.binary_search_by(|part| part.id.as_str().cmp(subtopology));
         Some(self.subtopologies[at.ok()?].tasks)
     }
@@ -68,7 +71,7 @@ impl ConfiguredTopology {
     }
 
     /// The internal topics that are to be made.
-    pub fn missing(&self, topology: &Topology, partition_count: PartitionCount<'_>) -> Vec<CreatableTopic> {
+    pub(crate) fn missing(&self, topology: &Topology, partition_count: PartitionCount<'_>) -> Vec<CreatableTopic> {
         if self.fault.as_ref().is_none_or(|fault| fault.code != StatusCode::MissingInternalTopics) {
             return Vec::new();
         }

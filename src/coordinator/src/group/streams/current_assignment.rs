@@ -11,7 +11,7 @@ use crate::group::modern::{Assignment, CurrentAssignment, MemberState};
 
 impl CurrentAssignment<Tasks> {
     /// The tasks that the member has not given up.
-    pub fn held(&self) -> impl Iterator<Item = &Task> {
+    pub(crate) fn held(&self) -> impl Iterator<Item = &Task> {
         self.assigned.all().iter().chain(self.pending_revocation.all())
     }
 }

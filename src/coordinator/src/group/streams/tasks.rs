@@ -20,7 +20,7 @@ pub enum Role {
 }
 
 impl Role {
-    pub const ALL: [Role; 3] = [Role::Active, Role::Standby, Role::Warmup];
+    pub(crate) const ALL: [Role; 3] = [Role::Active, Role::Standby, Role::Warmup];
 }
 
 /// One task in [`Tasks`].
@@ -53,20 +53,20 @@ impl Tasks {
         Tasks(all)
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub fn all(&self) -> &[Task] {
+    pub(crate) fn all(&self) -> &[Task] {
         &self.0
     }
 
-    pub fn get(&self, role: Role, subtopology: &str, partition: i32) -> Option<&Task> {
+    pub(crate) fn get(&self, role: Role, subtopology: &str, partition: i32) -> Option<&Task> {
         self.0.get(self.0.binary_search_by(|one| one.key().cmp(&(role, subtopology, partition))).ok()?)
     }
 
     /// Whether the set has the task in its role, at any epoch.
-    pub fn has(&self, one: &Task) -> bool {
+    pub(crate) fn has(&self, one: &Task) -> bool {
         self.has_as(one.role, one)
     }
 
@@ -95,12 +95,12 @@ impl Tasks {
     }
 
     /// Splits the set into the tasks that satisfy `passes` and the rest.
-    pub fn split(&self, passes: &dyn Fn(&Task) -> bool) -> (Tasks, Tasks) {
+    pub(crate) fn split(&self, passes: &dyn Fn(&Task) -> bool) -> (Tasks, Tasks) {
         let (passed, others) = self.0.iter().cloned().partition(passes);
         (Tasks(passed), Tasks(others))
     }
 
-    pub fn with(&self, more: &Tasks) -> Tasks {
+    pub(crate) fn with(&self, more: &Tasks) -> Tasks {
         Tasks::new([self.all(), more.all()].concat())
     }
 
@@ -124,7 +124,7 @@ impl Tasks {
     }
 
     /// The memory that the tasks take.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let names = Role::ALL.iter().flat_map(|role| self.by_subtopology(*role)).map(|all| all[0].subtopology.len());
         size_of_val(self.all()) + names.sum::<usize>()
     }
@@ -147,7 +147,7 @@ impl Assignment for Tasks {
 }
 
 /// Each entry of the lists: (role, subtopology, partitions).
-pub fn entries(lists: &TaskLists) -> impl Iterator<Item = (Role, &str, &[i32])> {
+pub(crate) fn entries(lists: &TaskLists) -> impl Iterator<Item = (Role, &str, &[i32])> {
     let lists = Role::ALL.into_iter().zip(lists);
     lists.flat_map(|(role, list)| list.iter().map(move |(id, partitions)| (role, id.as_str(), partitions.as_slice())))
 }

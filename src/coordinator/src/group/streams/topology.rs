@@ -15,7 +15,7 @@ const SUBTOPOLOGIES_MAX: usize = 1_000;
 const ENTRIES_MAX: usize = 50_000;
 
 /// The topics that a subtopology's tasks read.
-pub fn inputs(part: &Subtopology) -> impl Iterator<Item = &str> {
+pub(crate) fn inputs(part: &Subtopology) -> impl Iterator<Item = &str> {
     let repartitioned = part.repartition_source_topics.iter().map(|topic| &topic.name);
     part.source_topics.iter().chain(repartitioned).map(String::as_str)
 }

@@ -54,7 +54,7 @@ impl From<Exception> for RegistryError {
 }
 
 impl RegistryError {
-    pub fn during(self, message: String) -> Exception {
+    pub(crate) fn during(self, message: String) -> Exception {
         serialization_error(message).caused_by(self.thrown)
     }
 }
@@ -109,7 +109,12 @@ impl Registry {
         self.call(path, query, None).await
     }
 
-    pub(crate) async fn post(&self, path: &[&str], query: &[(&str, &str)], body: &Value) -> Result<Value, RegistryError> {
+    pub(crate) async fn post(
+        &self,
+        path: &[&str],
+        query: &[(&str, &str)],
+        body: &Value,
+    ) -> Result<Value, RegistryError> {
         self.call(path, query, Some(body)).await
     }
 

@@ -41,7 +41,11 @@ impl Serializers {
         Ok(Serializers { registry, key, value })
     }
 
-    pub(crate) async fn serialize(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) -> Result<[Bytes; 2], Exception> {
+    pub(crate) async fn serialize(
+        &mut self,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+    ) -> Result<[Bytes; 2], Exception> {
         let key = match (key.map(String::from_utf8_lossy), &mut self.key) {
             (Some(text), KeySerializer::Plain(serialize)) => Some(serialize(&text)?),
             (Some(text), KeySerializer::BySchema(serializer)) => serializer.serialize(&self.registry, &text).await?,

@@ -47,7 +47,12 @@ impl Kdcs {
         Ok(Kdcs { looks_up: config.looks_up_kdcs()?, config, last_good: BTreeMap::new() })
     }
 
-    pub(crate) fn ask(&mut self, realm: &str, request: &[u8], mono_ms: impl Fn() -> u64) -> Result<Vec<u8>, TicketError> {
+    pub(crate) fn ask(
+        &mut self,
+        realm: &str,
+        request: &[u8],
+        mono_ms: impl Fn() -> u64,
+    ) -> Result<Vec<u8>, TicketError> {
         let timeout = self.config.kdc_timeout(realm)?;
         let tries = self.config.kdc_tries(realm)?;
         let fits_udp = request.len() <= self.config.udp_bytes_max(realm)?;

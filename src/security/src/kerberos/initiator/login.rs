@@ -107,7 +107,11 @@ impl Login {
     }
 
     /// Gets a new ticket for the service on `host`. Also returns the time at which to refresh it.
-    pub(crate) fn service_ticket(&mut self, host: &str, env: &mut impl Environment) -> Result<(Credential, i64), TicketError> {
+    pub(crate) fn service_ticket(
+        &mut self,
+        host: &str,
+        env: &mut impl Environment,
+    ) -> Result<(Credential, i64), TicketError> {
         self.refresh(env);
         let tgt = self.tgt.as_ref().ok_or_else(|| self.failure.clone().expect("refresh leaves a TGT or a failure"))?;
         let config = &self.options.config;

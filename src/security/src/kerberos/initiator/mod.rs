@@ -110,7 +110,11 @@ impl Initiator {
 
 impl Attempt {
     /// Processes the server's last message, and returns the next one to send, or `None` if the login has succeeded.
-    pub(crate) fn step(&mut self, response: &[u8], wall_ms: i64) -> std::result::Result<Option<Vec<u8>>, HandshakeError> {
+    pub(crate) fn step(
+        &mut self,
+        response: &[u8],
+        wall_ms: i64,
+    ) -> std::result::Result<Option<Vec<u8>>, HandshakeError> {
         let host = &self.host;
         let handshake = self
             .handshake

@@ -22,7 +22,11 @@ pub(crate) fn over_udp(address: SocketAddr, request: &[u8], limit: Duration) -> 
 }
 
 /// The request and the reply each have a length prefix of `PREFIX` bytes.
-pub(crate) fn over_tcp<const PREFIX: usize>(address: SocketAddr, request: &[u8], limit: Duration) -> io::Result<Vec<u8>> {
+pub(crate) fn over_tcp<const PREFIX: usize>(
+    address: SocketAddr,
+    request: &[u8],
+    limit: Duration,
+) -> io::Result<Vec<u8>> {
     let deadline = Instant::now() + limit;
     let mut stream = TcpStream::connect_timeout(&address, limit)?;
     stream.set_write_timeout(Some(limit))?;

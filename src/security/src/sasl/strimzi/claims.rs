@@ -60,7 +60,13 @@ impl Rules {
 
     /// Validates the claims, and returns the user. `user_info` is the response of the userinfo endpoint, if it was
     /// queried.
-    pub(crate) fn check_claims(&self, claims: &Value, user_info: Option<&Value>, kind: &TokenType, wall_ms: i64) -> Verdict {
+    pub(crate) fn check_claims(
+        &self,
+        claims: &Value,
+        user_info: Option<&Value>,
+        kind: &TokenType,
+        wall_ms: i64,
+    ) -> Verdict {
         let ensure = |holds: bool, why| if holds { Ok(()) } else { Err(why) };
         let is = |claim: &Value, expected: &str| text(claim).is_some_and(|text| text == expected);
         let expiry_ms = seconds(&claims["exp"]).ok_or("Expiry not set")?.saturating_mul(1000);

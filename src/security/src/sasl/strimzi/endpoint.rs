@@ -75,12 +75,20 @@ impl Endpoint {
     }
 
     /// Sends a GET, or a POST if there are `fields`, and returns the response body.
-    pub(super) async fn call(&self, login: Option<&str>, fields: &[(&str, &str)]) -> std::result::Result<Vec<u8>, Failure> {
+    pub(super) async fn call(
+        &self,
+        login: Option<&str>,
+        fields: &[(&str, &str)],
+    ) -> std::result::Result<Vec<u8>, Failure> {
         let response = self.client.call(self.request(login, fields)?, RESPONSE_BYTES_MAX, self.time_max).await?;
         provider::body(response).map_err(|failure| without_secrets(failure, login, fields))
     }
 
-    pub(crate) fn call_blocking(&self, login: Option<&str>, fields: &[(&str, &str)]) -> std::result::Result<Vec<u8>, Failure> {
+    pub(crate) fn call_blocking(
+        &self,
+        login: Option<&str>,
+        fields: &[(&str, &str)],
+    ) -> std::result::Result<Vec<u8>, Failure> {
         let response = self.client.call_blocking(self.request(login, fields)?, RESPONSE_BYTES_MAX, self.time_max)?;
         provider::body(response).map_err(|failure| without_secrets(failure, login, fields))
     }

@@ -36,7 +36,10 @@ pub(crate) fn owner_of_config(resource_type: i8, name: &str) -> Resource<'_> {
 }
 
 /// Takes the elements that `authorize` denies out of a list, with their errors.
-pub(crate) fn take_denied<T>(all: &mut Vec<T>, authorize: impl Fn(&T) -> Result<(), KafkaError>) -> Vec<(T, KafkaError)> {
+pub(crate) fn take_denied<T>(
+    all: &mut Vec<T>,
+    authorize: impl Fn(&T) -> Result<(), KafkaError>,
+) -> Vec<(T, KafkaError)> {
     let mut errors = Vec::new();
     let denied: Vec<T> =
         all.extract_if(.., |one| authorize(one).map_err(|error| errors.push(error)).is_err()).collect();

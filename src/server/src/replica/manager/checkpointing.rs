@@ -31,6 +31,7 @@ impl ReplicaManager {
     }
 
     /// Writes `recovery-point-offset-checkpoint` where it changed, after `log-start-offset-checkpoint`.
+    #[cfg(test)]
     pub(crate) fn checkpoint_recovery_points(&self) {
         self.checkpoint(&[Checkpoint::LogStart, Checkpoint::RecoveryPoint]);
     }

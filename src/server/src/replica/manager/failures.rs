@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 impl ReplicaManager {
     /// Reports a disk error of the log of `replica`. Returns immediately. Replicas go offline in the background.
-    pub fn report(self: &Arc<Self>, replica: &Arc<Replica>, error: &StorageError) {
+    pub(crate) fn report(self: &Arc<Self>, replica: &Arc<Replica>, error: &StorageError) {
         let directory = self.directories.index_of(replica.directory());
         match self.directories.report(directory, error) {
             Outcome::AsBefore | Outcome::BecameFull => {}

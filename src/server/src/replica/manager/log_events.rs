@@ -96,12 +96,12 @@ impl LogOwner for ReplicaManager {
 
 impl EffectRunner {
     /// Makes `manager` the owner of the logs. Only the first call counts.
-    pub fn bind(&self, manager: &Arc<ReplicaManager>) {
+    pub(crate) fn bind(&self, manager: &Arc<ReplicaManager>) {
         let _ = self.owner.set(Arc::<ReplicaManager>::downgrade(manager));
     }
 
     /// Runs `f` on the blocking pool, unless the manager is gone by then.
-    pub fn later(&self, f: impl FnOnce(&Arc<ReplicaManager>) + Send + 'static) {
+    pub(crate) fn later(&self, f: impl FnOnce(&Arc<ReplicaManager>) + Send + 'static) {
         self.notify_owner(move |owner| {
             let owner: Arc<dyn Any + Send + Sync> = owner;
             if let Ok(manager) = owner.downcast::<ReplicaManager>() {

@@ -46,7 +46,11 @@ impl ReplicaManager {
     }
 
     /// Gives up those of `offsets` that are lost on a leader. A follower requests its lost offsets again instead.
-    pub fn accept_loss(self: &Arc<Self>, replica: &Arc<Replica>, offsets: &[Range<i64>]) -> Result<(), LogError> {
+    pub(crate) fn accept_loss(
+        self: &Arc<Self>,
+        replica: &Arc<Replica>,
+        offsets: &[Range<i64>],
+    ) -> Result<(), LogError> {
         let before = Arc::clone(&replica.view().log.lost);
         let accepted = offsets.iter().try_for_each(|offsets| self.give_up(replica, offsets));
         let mut given_up = LostOffsets::clone(&before);

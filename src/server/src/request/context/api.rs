@@ -21,7 +21,8 @@ pub(crate) const WAITING_KEYS: [i16; 4] =
     [FETCH_KEY, ApiKey::JoinGroup as i16, ApiKey::SyncGroup as i16, ApiKey::ShareFetch as i16];
 
 /// APIs that a Produce may wait for.
-pub(crate) const AWAITED_KEYS: [i16; 3] = [FETCH_KEY, ApiKey::AddPartitionsToTxn as i16, ApiKey::WriteTxnMarkers as i16];
+pub(crate) const AWAITED_KEYS: [i16; 3] =
+    [FETCH_KEY, ApiKey::AddPartitionsToTxn as i16, ApiKey::WriteTxnMarkers as i16];
 
 /// One API: its versions, the permissions that it needs, and where it is handled.
 #[derive(Clone, Copy)]
@@ -94,7 +95,7 @@ impl Api {
 
     /// Returns the lowest and highest advertised version, or `None` if the emulated `release` has no version that Ottla
     /// supports.
-    pub fn advertised(&self, release: Option<&Release>) -> Option<(i16, i16)> {
+    pub(crate) fn advertised(&self, release: Option<&Release>) -> Option<(i16, i16)> {
         let Some(release) = release else { return Some((self.advertised_min, self.max)) };
         let (min, max) = as_version::versions(release, self.key).filter(|(_, max)| *max >= self.min)?;
         Some((min.max(self.advertised_min), max.min(self.max)))

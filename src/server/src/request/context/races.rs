@@ -75,7 +75,13 @@ impl<'a> Racing<'a> {
     }
 
     /// Rejects a batch for a partition or a size limit that is late.
-    pub(crate) fn before_append(self, topic: &str, partition: i32, records: &[u8], acks: i16) -> Result<(), KafkaError> {
+    pub(crate) fn before_append(
+        self,
+        topic: &str,
+        partition: i32,
+        records: &[u8],
+        acks: i16,
+    ) -> Result<(), KafkaError> {
         let Ok(batch) = BatchHeader::parse(records) else { return Ok(()) };
         let trigger = if batch.is_transactional() { Trigger::TransactionalProduce } else { Trigger::IdempotentProduce };
         // With `acks=0`, the records would be lost.

@@ -70,7 +70,11 @@ impl FetchRules {
     }
 
     /// Tells a reset in which partitions the consumer has a position, and knows the leader.
-    pub(crate) fn report_positions<'a>(&self, context: &RequestContext, partitions: impl Iterator<Item = &'a FetchPartition>) {
+    pub(crate) fn report_positions<'a>(
+        &self,
+        context: &RequestContext,
+        partitions: impl Iterator<Item = &'a FetchPartition>,
+    ) {
         let (Some(Pause::ShowingErrors), Some(controls)) = (self.pause, &context.node().testing.controls) else {
             return;
         };

@@ -31,12 +31,12 @@ pub fn parse(text: &str) -> Result<Option<&'static Release>, String> {
 }
 
 /// The lowest and the highest version of an API in that release.
-pub fn versions(release: &Release, api_key: i16) -> Option<(i16, i16)> {
+pub(crate) fn versions(release: &Release, api_key: i16) -> Option<(i16, i16)> {
     release.apis.iter().find(|(key, ..)| *key == api_key).map(|(_, min, max)| (*min, *max))
 }
 
 /// The level of a feature in a new cluster of that release.
-pub fn finalized(release: &Release, feature: &str) -> i16 {
+pub(crate) fn finalized(release: &Release, feature: &str) -> i16 {
     release.finalized.iter().find(|(name, _)| *name == feature).map_or(0, |(_, level)| *level)
 }
 

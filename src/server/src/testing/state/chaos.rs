@@ -24,13 +24,13 @@ pub struct Chaos {
 }
 
 impl Chaos {
-    pub fn new(settings: Settings) -> Chaos {
+    pub(crate) fn new(settings: Settings) -> Chaos {
         let planner = Mutex::new(Planner::new(settings));
         Chaos { settings, planner, groups: Mutex::default(), recorder: Mutex::default() }
     }
 
     /// Begins the next test, at a reset of the test controls.
-    pub fn reset(&self, now_ms: i64) {
+    pub(crate) fn reset(&self, now_ms: i64) {
         self.planner.lock().reset();
         *self.groups.lock() = Groups::default();
         self.recorder.lock().reset(now_ms);

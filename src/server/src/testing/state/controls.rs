@@ -132,7 +132,7 @@ pub struct Subject {
 
 impl Subject {
     /// Whether `target` matches every field that is set in `self`.
-    pub fn selects(&self, target: &Subject) -> bool {
+    pub(crate) fn selects(&self, target: &Subject) -> bool {
         fn fits<T: PartialEq>(selected: &Option<T>, target: &Option<T>) -> bool {
             selected.is_none() || selected == target
         }
@@ -185,7 +185,7 @@ impl Fault {
     }
 
     /// Counts a hit. Returns false if the fault has expired or has no hits left.
-    pub fn hit(&self) -> bool {
+    pub(crate) fn hit(&self) -> bool {
         let next = |hits| self.times.is_none_or(|times| hits < times).then_some(hits + 1);
         self.is_in_time() && self.hits.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
     }

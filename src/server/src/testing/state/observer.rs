@@ -87,7 +87,7 @@ impl Observer {
         &self.activity
     }
 
-    pub fn record(&self, client: &Client, connection: usize, event: Event<'_>, now_ms: i64) {
+    pub(crate) fn record(&self, client: &Client, connection: usize, event: Event<'_>, now_ms: i64) {
         self.observations.lock().record(client, connection as u64, event, now_ms);
     }
 
@@ -101,7 +101,7 @@ impl Observer {
     }
 
     /// Returns a value that changes whenever connections must forget what they have already reported.
-    pub fn period(&self, mono_ms: u64) -> (u64, u64) {
+    pub(crate) fn period(&self, mono_ms: u64) -> (u64, u64) {
         (self.resets.load(Ordering::Relaxed), mono_ms / WATCH_MS)
     }
 
@@ -114,7 +114,7 @@ impl Observer {
     }
 
     /// Finds out what an advertised host name of this node resolves to, once.
-    pub fn look_up(self: &Arc<Self>, host: &str) {
+    pub(crate) fn look_up(self: &Arc<Self>, host: &str) {
         if host == "localhost"
             || host.parse::<std::net::IpAddr>().is_ok()
             || !self.looked_up.lock().insert(host.to_owned())
@@ -138,7 +138,7 @@ impl Observer {
         strict_notice::log(self.strict_notice.lock().on_closed(number));
     }
 
-    pub fn connections(&self) -> ClientConnections {
+    pub(crate) fn connections(&self) -> ClientConnections {
         let all = self.connections.lock();
         ClientConnections {
             listed: all.values().take(LISTED_MAX).cloned().collect(),

@@ -59,6 +59,7 @@ impl OffsetMap {
         self.entries
     }
 
+    #[cfg(test)]
     pub(crate) fn is_empty(&self) -> bool {
         self.entries == 0
     }
@@ -79,6 +80,7 @@ impl OffsetMap {
     }
 
     /// Records the newest offset of `key`. Returns false if the map is full.
+    #[cfg(test)]
     pub(crate) fn put(&mut self, key: &[u8], offset: i64) -> bool {
         self.put_hash(self.hash(key), offset)
     }
@@ -98,6 +100,7 @@ impl OffsetMap {
     }
 
     /// Returns the newest offset of `key`, or -1 if the map does not contain it.
+    #[cfg(test)]
     pub(crate) fn get(&self, key: &[u8]) -> i64 {
         self.get_hash(self.hash(key))
     }
@@ -112,6 +115,7 @@ impl OffsetMap {
         ((hash[0] ^ hash[1]) % self.shards.len() as u64) as usize
     }
 
+    #[cfg(test)]
     fn hash(&self, key: &[u8]) -> KeyHash {
         let mut halves = self.hashers();
         halves.iter_mut().for_each(|half| half.write(key));

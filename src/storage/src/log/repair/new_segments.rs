@@ -25,7 +25,11 @@ pub(in crate::log) struct Scratch {
 }
 
 impl Scratch {
-    pub(crate) fn create(files: &Arc<LogFiles>, id: u64, purpose: &str) -> Result<(Scratch, Arc<dyn File>), StorageError> {
+    pub(crate) fn create(
+        files: &Arc<LogFiles>,
+        id: u64,
+        purpose: &str,
+    ) -> Result<(Scratch, Arc<dyn File>), StorageError> {
         let name = format!("repair-{id:x}-{purpose}{DELETED_SUFFIX}");
         let file = files.open(&name, OpenMode::Create).map_err(|e| files.error(&name, e))?;
         Ok((Scratch { files: Arc::clone(files), name, size: 0 }, file))

@@ -101,7 +101,13 @@ impl Indexes {
     }
 
     /// Adds an entry for the batch that ends at `last_offset` and starts at `position`, to both indexes.
-    pub(crate) fn add(&mut self, files: &LogFiles, base_offset: i64, last_offset: i64, position: u64) -> io::Result<()> {
+    pub(crate) fn add(
+        &mut self,
+        files: &LogFiles,
+        base_offset: i64,
+        last_offset: i64,
+        position: u64,
+    ) -> io::Result<()> {
         let (Ok(relative_offset), Ok(position)) = (i32::try_from(last_offset - base_offset), i32::try_from(position))
         else {
             return Ok(());

@@ -32,7 +32,8 @@ impl LogSnapshot {
     }
 
     /// Returns the log end offset and the latest epoch (a follower's ListOffsets with timestamp -1).
-    pub fn latest(&self) -> TimestampAndOffset {
+    #[cfg(test)]
+    pub(crate) fn latest(&self) -> TimestampAndOffset {
         TimestampAndOffset { timestamp: -1, offset: self.log_end_offset, leader_epoch: self.epochs.latest_epoch() }
     }
 

@@ -233,7 +233,11 @@ pub(super) async fn find(nodes: &mut Nodes, local: &Mutex<LocalSnapshots>, name:
 
 /// Builds the request that recreates `topic`. The node in `holders` becomes a partition's first replica, and thus its
 /// leader.
-pub(crate) fn creatable(topic: &TopicImage, image: &MetadataImage, holders: &BTreeMap<(String, i32), i32>) -> CreatableTopic {
+pub(crate) fn creatable(
+    topic: &TopicImage,
+    image: &MetadataImage,
+    holders: &BTreeMap<(String, i32), i32>,
+) -> CreatableTopic {
     // A reassigning partition has extra replicas, but a new topic needs the same number in every partition.
     let count = topic.partitions.values().map(|it| it.replicas.len() - it.adding_replicas.len()).min().unwrap_or(1);
     let assignments = topic.partitions.iter().map(|(index, state)| {

@@ -16,7 +16,13 @@ use ottla_server::node::Node;
 use serde_json::Value;
 use std::sync::Arc;
 
-pub(super) async fn respond(node: &Arc<Node>, user: &User, route: &str, body: Value, lease: &mut Lease<'_>) -> HttpResult {
+pub(super) async fn respond(
+    node: &Arc<Node>,
+    user: &User,
+    route: &str,
+    body: Value,
+    lease: &mut Lease<'_>,
+) -> HttpResult {
     let writer = &Writer::admit(node, user).await?;
     let name = ["topic", "group", "subject"].iter().find_map(|field| body[field].as_str()).map(str::to_owned);
     let response = run(writer, route, body, lease).await;

@@ -39,7 +39,7 @@ pub struct Subscriber<'a> {
 pub type Lookup<'a> = &'a dyn Fn(&str) -> Option<(Uuid, usize)>;
 
 impl Assignor {
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Assignor::Uniform => "uniform",
             Assignor::Range => "range",

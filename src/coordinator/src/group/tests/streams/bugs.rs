@@ -41,7 +41,11 @@ const ALL: [(Bug, &str, u64); 8] = [
 
 /// Returns an altered copy of the record that plants `bug`, if it applies. The copy is replayed after `group` is
 /// loaded.
-pub(crate) fn misread(bug: Option<Bug>, mut it: CoordinatorRecord, group: Option<&StreamsGroup>) -> Option<CoordinatorRecord> {
+pub(crate) fn misread(
+    bug: Option<Bug>,
+    mut it: CoordinatorRecord,
+    group: Option<&StreamsGroup>,
+) -> Option<CoordinatorRecord> {
     match (bug?, &it.key, &mut it.value.as_mut()?.0) {
         (Bug::TopologyMisread, _, Value::StreamsGroupTopology(topology)) => {
             topology.subtopologies[1].state_changelog_topics.clear();

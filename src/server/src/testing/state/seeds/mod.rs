@@ -43,7 +43,7 @@ impl Seeding {
         self.finished.notify_waiters();
     }
 
-    pub fn is_pending(&self) -> bool {
+    pub(crate) fn is_pending(&self) -> bool {
         self.is_pending.load(Ordering::Acquire)
     }
 
