@@ -5,8 +5,7 @@
 
 use crate::harness::fixture::{Broker, find_coordinator};
 use bytes::{BufMut, Bytes, BytesMut};
-use ottla_base::errors::ApiError;
-use ottla_base::errors::KafkaError;
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
 use ottla_controller::raft::checkpoint::SnapshotId;
 use ottla_controller::raft::snapshot;

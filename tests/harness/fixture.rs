@@ -10,8 +10,7 @@ use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProdu
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::StrBytes;
-use ottla_base::ids::Uuid;
-use ottla_base::ids::{random_uuid, uuid_to_text};
+use ottla_base::ids::{Uuid, random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
 use ottla_broker::boot::{Options, RunningNode};
 use ottla_protocol::generated::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};

@@ -3,8 +3,7 @@
 use ottla_broker::apis::{APIS, assert_sorted};
 use ottla_metadata::features::KAFKA_VERSION;
 use ottla_protocol::api::{APIS as KAFKA, Listener};
-use ottla_server::request::context::Api;
-use ottla_server::request::context::{Forwarding, Permissions};
+use ottla_server::request::context::{Api, Forwarding, Permissions};
 use std::fmt::Write;
 
 /// The table of docs/reference/apis.md: every API of Kafka, with its versions and listeners.

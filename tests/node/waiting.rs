@@ -1,8 +1,7 @@
 //! Fetches that wait for `min_bytes`.
 
 use crate::harness::fixture::*;
-use kafka_protocol::messages::FetchRequest;
-use kafka_protocol::messages::FetchResponse;
+use kafka_protocol::messages::{FetchRequest, FetchResponse};
 use ottla_server::limits::budget::Reservation;
 use std::time::{Duration, Instant};
 

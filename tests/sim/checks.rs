@@ -1,9 +1,8 @@
 //! Invariant checks. The cheap ones run after every event, and a full check reads all data.
 
 use super::model::read_batches;
-use super::node;
 use super::world::{Tp, World};
-use super::{Run, Stop, ensure};
+use super::{Run, Stop, ensure, node};
 use ottla_disk::Storage;
 use ottla_storage::log::offset_of_name;
 

@@ -20,8 +20,7 @@ use ottla_server::limits::connection_limits::Activity;
 use ottla_server::node::Node;
 use ottla_server::quorum::envelope::{self, Body, Sender};
 use ottla_server::request::context::{ConnectionInfo, RequestContext};
-use ottla_server::request::reply::Reply;
-use ottla_server::request::reply::body_position;
+use ottla_server::request::reply::{Reply, body_position};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -27,10 +27,8 @@ mod trigger;
 
 pub use clients::Sender;
 pub use groups::Groups;
-pub use history::{History, Injected, Name, Stamp};
-pub use history::{LostRace, Origin, Spared};
-pub use kinds::Race;
-pub use kinds::{Kind, Kinds, Settings, UnknownKind};
+pub use history::{History, Injected, LostRace, Name, Origin, Spared, Stamp};
+pub use kinds::{Kind, Kinds, Race, Settings, UnknownKind};
 pub use planner::{Planned, Planner};
 pub use recorder::Recorder;
 pub use report::{Period, Report};

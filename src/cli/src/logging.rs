@@ -7,9 +7,8 @@
 
 use ottla_server::telemetry::lines::{LINES, LineWriter};
 use ottla_server::telemetry::loggers::{self, PROCESS};
-use std::fmt;
-use std::io;
 use std::sync::mpsc;
+use std::{fmt, io};
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::subscriber::Interest;

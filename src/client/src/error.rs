@@ -1,8 +1,7 @@
 //! Errors, modelled on the exceptions of Java's clients. The tools print their classes and messages, and scripts match
 //! on them.
 
-use ottla_base::errors::KafkaError;
-use ottla_base::errors::codes;
+use ottla_base::errors::{KafkaError, codes};
 use ottla_config::ConfigError;
 use std::{fmt, io};
 

@@ -3,9 +3,8 @@
 use crate::address::{AddressFault, Unreached, address_of, reach};
 use crate::doctor::text::printable;
 use ottla_client::{Client, Config, Error, Properties, Result, Session};
-use ottla_kafka_tools::errln;
 use ottla_kafka_tools::failure::Exception;
-use ottla_kafka_tools::{connect, properties};
+use ottla_kafka_tools::{connect, errln, properties};
 use ottla_net::time::Instant;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;

@@ -9,10 +9,9 @@ use super::def::{ConfigDef, DynamicMode, Scope, Unit};
 use super::dynamic::{BrokerResource, DynamicConfigs, effective, static_originals, usable};
 use super::listeners::listener_suffix;
 use super::releases::TopicRules;
-use super::table;
 use super::value::ConfigError;
 use super::values::Values;
-use super::{group, schema_validation};
+use super::{group, schema_validation, table};
 use std::collections::BTreeMap;
 
 /// `DescribeConfigsResponse.ConfigSource`.

@@ -1,6 +1,6 @@
 //! Renders docs/reference/keys.md from the table and checks that the committed page equals it.
 //!
-//! `OTTLA_UPDATE=1 cargo test -p ottla-base configuration_page` (scripts/configuration-page) writes it.
+//! `OTTLA_UPDATE=1 cargo test -p ottla-config configuration_page` (scripts/configuration-page) writes it.
 
 use super::def::{Default, DynamicMode};
 use super::layers::{SAMPLE, WITHOUT_FILE};

@@ -4,9 +4,8 @@
 use super::broker::{BrokerConfig, EffectiveBroker};
 use super::def::{ConfigDef, DynamicMode, Scope, Type};
 use super::listeners::{PER_LISTENER_ONLY, listener_suffix};
-use super::reconfiguration;
-use super::table;
 use super::value::{ConfigError, Value, parse_value};
+use super::{reconfiguration, table};
 use std::collections::BTreeMap;
 
 /// The dynamic configuration of one broker and of all brokers, as the metadata image holds it.

@@ -5,10 +5,11 @@
 use super::broker::BrokerConfig;
 use super::def::{ConfigDef, Scope};
 use super::effect::Effect;
-use super::layers::{LOG_DIR_MARGIN, MEMORY_LIMIT, Origin, is_known, listener_base_setting};
-use super::layers::{REGISTRY_GROUP, REGISTRY_GROUP_DEFAULT, REGISTRY_LISTENER};
-use super::properties;
-use super::table;
+use super::layers::{
+    LOG_DIR_MARGIN, MEMORY_LIMIT, Origin, REGISTRY_GROUP, REGISTRY_GROUP_DEFAULT, REGISTRY_LISTENER, is_known,
+    listener_base_setting,
+};
+use super::{properties, table};
 use std::fmt;
 
 /// The settings that Kafka does not have.

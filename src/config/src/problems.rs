@@ -9,9 +9,8 @@ use super::first_file::{self, Completion, STRUCTURAL};
 use super::layers::Settings;
 use super::notices::{place, suggested_setting};
 use super::parse::explain;
-use super::table;
-use super::validate;
 use super::value::{ConfigError, parse_value};
+use super::{table, validate};
 
 /// Settings that Kafka dropped together with ZooKeeper, or before. One that ends with a dot is a prefix.
 const ZOOKEEPER_SETTINGS: [&str; 13] = [

@@ -1,22 +1,14 @@
 //! Dispatches a request to its operation, which reads the metadata image and returns records and a response.
 
-use crate::acls;
-use crate::client_quotas;
-use crate::cluster;
-use crate::configs;
 use crate::decision::Context;
-use crate::elections;
-use crate::features;
 use crate::handovers::Handovers;
 use crate::heartbeats::HeartbeatManager;
-use crate::log_reports;
 use crate::raft::voters::VoterSet;
-use crate::reassignment;
 use crate::reported_logs::ReportedLogs;
-use crate::reset;
-use crate::scram;
 use crate::tokens::{self, Tokens};
-use crate::topics;
+use crate::{
+    acls, client_quotas, cluster, configs, elections, features, log_reports, reassignment, reset, scram, topics,
+};
 use ottla_base::clock::Now;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::rng::Rng;

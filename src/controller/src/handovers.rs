@@ -6,8 +6,7 @@
 use super::decision::Decision;
 use ottla_base::clock::Now;
 use ottla_base::errors::KafkaError;
-use ottla_metadata::partition::PartitionRegistration;
-use ottla_metadata::partition::WITNESSES_MIN;
+use ottla_metadata::partition::{PartitionRegistration, WITNESSES_MIN};
 use ottla_metadata::requests::{AlterPartition, Response};
 use std::collections::BTreeMap;
 

@@ -35,7 +35,6 @@ pub use event::{Client, Event, Join, MemberEvent, Partitioner, Placement, TopicP
 pub use groups::Rebalance;
 pub use observations::Observations;
 pub use repeats::{Repeats, Summary};
-pub use rules::{Cases, ClientIds};
-pub use rules::{Coverage, diagnose, rebalances};
+pub use rules::{Cases, ClientIds, Coverage, diagnose, rebalances};
 pub use table::Table;
 pub use watch::{Fetched, Produced, Watch};

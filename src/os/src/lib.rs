@@ -41,7 +41,6 @@ mod allocator;
 #[cfg(target_vendor = "apple")]
 mod apple;
 mod command_line;
-#[cfg(unix)]
 #[cfg(all(target_os = "linux", any(test, not(feature = "portable"))))]
 mod linux;
 #[cfg(all(target_arch = "x86_64", target_os = "linux", any(test, target_env = "musl")))]

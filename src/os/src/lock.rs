@@ -12,10 +12,9 @@ use crate::system::file as system;
 #[cfg(unix)]
 pub(crate) use crate::system::file::try_record_lock;
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
+use std::{fs, io};
 use thiserror::Error;
 
 /// Name of the lock file.

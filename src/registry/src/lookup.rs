@@ -21,11 +21,10 @@
 use crate::content::{AVRO, Content, Reference};
 use crate::contract::Fingerprints;
 use crate::errors::{Code, Result};
-use crate::names;
 use crate::parsed::{Parsed, referenced};
 use crate::records::Stored;
 use crate::state::State;
-use crate::version_property;
+use crate::{names, version_property};
 use ottla_base::work_memory::Denied;
 use ottla_config::strict::{Leniency, Strictness};
 use ottla_schema::Work;

@@ -2,13 +2,12 @@
 
 use crate::call::{Call, Reply};
 use crate::errors::{Code, Result};
-use crate::names;
 use crate::parameters::Parameters;
 use crate::records::{Record, Stored};
 use crate::request::{Aspect, Request, Route};
 use crate::settings::CompatibilityLevel;
 use crate::state::State;
-use crate::{TOPIC, compatibility, configuration, deletion, encrypted, reads, register, retired, search};
+use crate::{TOPIC, compatibility, configuration, deletion, encrypted, names, reads, register, retired, search};
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::entries::Entries;
 use ottla_coordinator::runtime::{Cx, Replay, ReplayEnv, RequestToken, STEPS_LARGE, StateMachine, WriteFailure};

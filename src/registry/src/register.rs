@@ -1,6 +1,5 @@
 //! Looks up a submitted schema in a subject, and registers it as a new version.
 
-use crate::compatibility;
 use crate::configured_metadata::ConfiguredMetadata;
 use crate::content::{Content, Reference, as_i32};
 use crate::contract::java_order;
@@ -12,12 +11,10 @@ use crate::parsed::{Parsed, invalid};
 use crate::reads::version_json;
 use crate::records::{Record, Stored};
 use crate::request::{NORMALIZE_FIELD, Request, Version};
-use crate::retired;
-use crate::search;
 use crate::settings::IMPORT;
 use crate::state::State;
 use crate::strict_text::{self, Purpose};
-use crate::version_property;
+use crate::{compatibility, retired, search, version_property};
 use ottla_config::strict::{Leniency, Strictness};
 use ottla_schema::protobuf::confluent::Normalization;
 use ottla_schema::{TEXT_BYTES_MAX, Work};

@@ -7,12 +7,11 @@
 
 use crate::call::Reply;
 use crate::content::Content;
-use crate::names;
 use crate::parsed::referenced;
-use crate::reads;
 use crate::records::Record;
 use crate::request::{Aspect, Request, Route, SchemaKey, Version};
 use crate::state::{State, SubjectVersion};
+use crate::{names, reads};
 use ottla_base::ids::Uuid;
 use ottla_coordinator::entries::Record as _;
 use ottla_metadata::MetadataImage;

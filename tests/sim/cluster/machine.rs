@@ -1,5 +1,5 @@
 //! A simulated machine: a disk, clocks, and possibly a running process. Startup and shutdown follow
-//! `broker::node::start`. Periodic log maintenance follows `housekeeping` and `ReplicaManager`.
+//! `ottla_broker::boot::start`. Periodic log maintenance follows `housekeeping` and `ReplicaManager`.
 
 use super::bugs::Bug;
 use super::network::{Ask, Key, Wish};
@@ -10,8 +10,7 @@ use super::world::{Event, Task, World};
 use super::{LAG_MS, Run, SESSION_MS, Stop, ensure};
 use crate::node::{Rest, close_logs};
 use ottla_base::clock::Now;
-use ottla_base::errors::ApiError;
-use ottla_base::errors::KafkaError;
+use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
 use ottla_controller::raft::following::Following;
 use ottla_controller::raft::served_log::{LastPoll, ServedLog};

@@ -16,8 +16,7 @@ use ottla_controller::raft::served_log::ObserverFetch;
 use ottla_coordinator::transaction::api::TransactionResponse;
 use ottla_metadata::requests::{Request, Response};
 use ottla_replication::partition::{Acks, FetchPosition, Fetched, IsrProposal};
-use ottla_storage::log::AppendInfo;
-use ottla_storage::log::DeletedPrefix;
+use ottla_storage::log::{AppendInfo, DeletedPrefix};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A partition by its topic's id.

@@ -9,9 +9,8 @@ use ottla_os::file::{claim_private_dir, is_lasting_mount, is_writable};
 use ottla_os::locations::{Owner, STATE_DIR_VARIABLE, owner, state_dir};
 use ottla_storage::log_dirs::meta_properties::META_PROPERTIES;
 use ottla_storage::log_dirs::names::log_dir_name;
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fmt, io};
 
 /// Whose directory it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -53,6 +53,5 @@ pub use options::Options;
 pub use ready_file::write_ready_file;
 pub use running::RunningNode;
 pub use signals::Signals;
-pub use start::run_command;
-pub use start::{run_until_signal, start, start_in_pod, start_on};
+pub use start::{run_command, run_until_signal, start, start_in_pod, start_on};
 pub use strimzi::Pod;

@@ -17,26 +17,20 @@
 
 use super::binding::{advertise, bind};
 use super::config::{load_config, remote_store};
-use super::declared;
 use super::directories::{self, Directories};
-use super::directory_checks;
-use super::ephemeral;
 use super::error::{StartError, failed};
-use super::housekeeping;
-use super::lifecycle;
 use super::memory::{self, ReleaseRounds};
-use super::memory_limit;
 use super::options::Options;
-use super::overridden;
-use super::ready_file;
 use super::registration::{self, Registration};
 use super::reserve::{self, Reserve};
 use super::running::RunningNode;
 use super::signals::Signals;
-use super::space;
 use super::strimzi::{Pod, Starting};
-use super::watchdog;
 use super::wiring::{Wired, Wiring};
+use super::{
+    declared, directory_checks, ephemeral, housekeeping, lifecycle, memory_limit, overridden, ready_file, space,
+    watchdog,
+};
 use crate::apis::APIS;
 use crate::http::{self, admin, schema_registry};
 use crate::seed;

@@ -45,8 +45,7 @@ use ottla_server::testing::state::controls::Controls;
 use ottla_server::testing::state::observer::{self, Observer};
 use ottla_store::Store;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::mpsc;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Weak, mpsc};
 use std::thread::JoinHandle;
 use tokio::runtime::Handle;
 

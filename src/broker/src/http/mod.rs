@@ -51,6 +51,5 @@ pub use binding::{BindError, Bound, bind};
 pub use controls::FIRST_SETTINGS_FILE;
 pub(crate) use controls::note_first_settings;
 pub use message::{HttpResult, Rejection, Response};
-pub(crate) use message::{for_browser, read_body, read_json, with_slot};
-pub(crate) use message::{json, text};
+pub(crate) use message::{for_browser, json, read_body, read_json, text, with_slot};
 pub use origins::{InvalidOrigin, ORIGINS_VARIABLE};

@@ -5,13 +5,12 @@
 //! so two brokers cannot deadlock.
 
 use super::commit::commit;
-use super::differences;
 use super::failure::Failure;
 use super::notes::{self, TopicNote};
 use super::register::register;
 use super::restore::{Filled, restore};
-use super::subjects;
 use super::write::{Progress, Writer, progress};
+use super::{differences, subjects};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_config::table::SEEDING;

@@ -36,8 +36,7 @@ mod truncation;
 mod write;
 mod yaml;
 
-pub(crate) use apply::after_reset;
-pub(crate) use apply::at_startup;
+pub(crate) use apply::{after_reset, at_startup};
 pub use failure::Failure;
 pub use load::{SEPARATOR_VARIABLE, Sources, TOPICS_VARIABLE, VARIABLE, enables_registry, load, registry_port};
 pub(crate) use notes::carry_notes;

@@ -15,8 +15,7 @@ use ottla_config::topic::TimestampType;
 use ottla_record::batch::{self, BatchBuilder, NO_TIMESTAMP};
 use ottla_record::schema_id::Side;
 use ottla_server::testing::state::seeds::entry::{Entry, Field};
-use ottla_server::testing::state::seeds::scan;
-use ottla_server::testing::state::seeds::{Payload, Record};
+use ottla_server::testing::state::seeds::{Payload, Record, scan};
 
 /// The allowed fields of a record. `topic` is ignored, so that an export can be loaded, and so is `offset` unless the
 /// topic has `keep_offsets`.

@@ -3,9 +3,8 @@
 //! The files contain only ASCII, because `cmd.exe` decodes them in the code page of whichever console runs them.
 
 use super::{SERVER_START, names};
-use std::fs;
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 
 /// Marks a generated file, which may be replaced. Do not change it: later releases look for these bytes.
 const HEADER: &str = "@echo off\r\nrem Made by `ottla tools --link`, which replaces this file.\r\n";

@@ -1,5 +1,5 @@
 //! Runs the binary as one of the scripts in Kafka's `bin/`, either through a link (`kafka-topics`, `kafka-topics.sh`)
-//! or as `ottla kafka-topics …`. The scripts that need the broker's code are here, and the others are in `ottla_tools`.
+//! or as `ottla kafka-topics …`. The scripts that need the broker's code are here, and the others are in `ottla_kafka_tools`.
 
 mod batch_files;
 mod links;

@@ -4,13 +4,12 @@
 //! - Files are only read. Opening the log as at startup would recover it, and remove what its owner is writing.
 //! - No file records the high watermark, so the entire log is replayed.
 
-use crate::raft::batches;
 use crate::raft::checkpoint::{self, CheckpointError, SnapshotId};
 use crate::raft::format::metadata_partition_dir;
-use crate::raft::inheritance;
 use crate::raft::observer::{complete_batches, missing};
 use crate::raft::recovery::{RecoveryError, Replayed};
 use crate::raft::voters::VoterSet;
+use crate::raft::{batches, inheritance};
 use ottla_disk::{File, OpenMode, Storage};
 use ottla_metadata::MetadataImage;
 use ottla_record::batch::{BatchError, BatchHeader};

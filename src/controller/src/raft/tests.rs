@@ -9,15 +9,14 @@ mod slow_disks;
 mod snapshots;
 mod takeover;
 
-use super::batches;
 use super::checkpoint::{self, BOOTSTRAP_FILE};
 use super::entry_log::EntryLog;
 use super::format::{metadata_partition_dir, write_bootstrap};
 use super::metadata_log::{KafkaMetadataLog, MetadataLogConfig};
 use super::node::{Bug, RaftNode, RaftParams};
-use super::recovery;
 use super::voters::{Voter, VoterSet};
 use super::wire::{MessageKind, PeerMessage, VoterStatus};
+use super::{batches, recovery};
 use crate::activation::{bootstrap_records, bootstrap_records_of};
 use crate::core::{ControllerCore, ControllerError, CoreParams, Outputs, SnapshotConfig};
 use crate::{ConfigSchema, ControllerConfig, Request, Response};

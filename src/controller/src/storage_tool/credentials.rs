@@ -1,9 +1,8 @@
 //! Parses `--add-scram` arguments, such as `SCRAM-SHA-256=[name=…,password=…]`, into records (`ScramParser`).
 
 use super::{Rejected, reject};
-use base64::Engine;
-use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use base64::{Engine, alphabet};
 use ottla_base::rng::Rng;
 use ottla_base::scram::ScramMechanism;
 use ottla_metadata::VersionedRecord;

@@ -78,7 +78,7 @@ impl Home {
 
     /// A missing file counts as empty.
     fn read(&self, name: &str) -> String {
-        fs::read_to_string(self.directory.join(name)).unwrap_or_default().trim().to_owned()
+        String::from_utf8_lossy(&fs::read(self.directory.join(name)).unwrap_or_default()).trim().to_owned()
     }
 
     fn ready_file(&self) -> PathBuf {

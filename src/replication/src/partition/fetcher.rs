@@ -1,6 +1,6 @@
 //! A fetcher's retry policy: how it handles each error, which partitions it backs off, and for how long.
 //!
-//! Owner: the fetcher (`broker::replica::fetchers`, or the simulator's). Times are milliseconds on any monotonic clock.
+//! Owner: the fetcher (`ottla_server::replica::fetchers`, or the simulator's). Times are milliseconds on any monotonic clock.
 //!
 //! Invariant: a partition whose response brought no progress is backed off, so no retry spins.
 

@@ -1,6 +1,6 @@
 //! One replica of a partition: its log, its role, its high watermark, and the requests that wait on it.
 //!
-//! Owner: the task that drains the partition's inbox (`broker::replica`); one owner at a time, no lock inside. Readers
+//! Owner: the task that drains the partition's inbox (`ottla_server::replica`); one owner at a time, no lock inside. Readers
 //! use the [`PartitionView`] that the owner publishes.
 //!
 //! Invariants

@@ -36,8 +36,7 @@ use ottla_java::pattern::Searches;
 
 use self::compare::Policy;
 use self::node::Graph;
-pub use self::rewrite::rewrite;
-pub use self::rewrite::rewrite_connect;
+pub use self::rewrite::{rewrite, rewrite_connect};
 pub use self::vocabulary::{Symbols, Vocabulary};
 use crate::json_text::{self, Dialect, Json, Keys};
 use crate::memory::Memory;

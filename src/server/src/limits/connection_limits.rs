@@ -9,8 +9,7 @@
 use ottla_base::sync::Mutex;
 use ottla_config::{BrokerConfig, keys};
 use ottla_controller::client_quotas::{CONNECTION_CREATION_RATE, IP};
-use ottla_metadata::MetadataImage;
-use ottla_metadata::quota;
+use ottla_metadata::{MetadataImage, quota};
 use ottla_net::time::{Instant, ReusableTimer};
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::net::{IpAddr, ToSocketAddrs};

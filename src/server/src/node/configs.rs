@@ -1,5 +1,5 @@
 //! Collects the dynamic settings from the metadata image, and describes them for DescribeConfigs with the definitions
-//! in `base`.
+//! in `ottla_config`.
 
 use super::config::NodeConfig;
 use crate::telemetry::loggers::{Level, PROCESS};

@@ -89,6 +89,7 @@ const LOGGERS: &[(&str, &str)] = &[
     ("kafka.network.RequestChannel", "ottla_server::limits::budget"),
     ("kafka.server.BrokerLifecycleManager", ""),
     ("kafka.server.BrokerServer", "ottla_server::node"),
+    ("kafka.server.BrokerServer", "ottla_server::testing::state"),
     ("kafka.server.ControllerServer", "ottla_server::quorum"),
     ("kafka.server.KafkaApis", "ottla_broker::http"),
     ("kafka.server.KafkaApis", "ottla_server::dispatch"),

@@ -79,7 +79,9 @@ pub fn last_warnings(dir: &Path) -> Vec<String> {
     let mut last = VecDeque::new();
     // The file is missing until a node has logged a warning.
     if let Ok(file) = File::open(dir.join(WARNINGS_FILE)) {
-        BufReader::new(file).lines().map_while(Result::ok).for_each(|line| keep_last(&mut last, line));
+        // A write to a full disk can end inside a character.
+        let lines = BufReader::new(file).split(b'\n').map_while(Result::ok);
+        lines.for_each(|line| keep_last(&mut last, String::from_utf8_lossy(&line).into_owned()));
     }
     let mut last = Vec::from(last);
     last.sort_by(|a, b| split_line(a).map(|(time, _)| time).cmp(&split_line(b).map(|(time, _)| time)));
@@ -139,5 +141,12 @@ mod tests {
         second.copy("[4] ERROR late (a)\n");
         first.open(dir.path(), 1);
         assert_eq!(last_warnings(dir.path()), ["[1] node 1: WARN early (a)", "[4] node 2: ERROR late (a)"]);
+    }
+
+    #[test]
+    fn a_line_that_is_not_utf8_hides_no_later_warning() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join(WARNINGS_FILE), b"[1] node 1: WARN \xc3\n[2] node 1: WARN later\n").unwrap();
+        assert_eq!(last_warnings(dir.path()), ["[1] node 1: WARN \u{fffd}", "[2] node 1: WARN later"]);
     }
 }

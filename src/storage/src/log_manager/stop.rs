@@ -3,8 +3,7 @@
 use super::checkpoints::{Checkpoint, LogCheckpoints};
 use super::{ByDirectory, KnownLog, LogManager};
 use crate::log::{Log, StorageError};
-use crate::log_dirs::Offsets;
-use crate::log_dirs::checkpoints;
+use crate::log_dirs::{Offsets, checkpoints};
 use ottla_base::clock::Now;
 use ottla_disk::Storage;
 use std::collections::BTreeSet;

@@ -1,8 +1,7 @@
 //! The lag of groups over the last half hour. The history is by topic: a user may see only some topics.
 
 use super::lag::{self, Lag};
-use crate::admin_client::alive_brokers;
-use crate::admin_client::offsets;
+use crate::admin_client::{alive_brokers, offsets};
 use ottla_base::sync::Mutex;
 use ottla_net::time;
 use ottla_server::node::Node;

@@ -231,8 +231,7 @@ fn encode_partition(p: &Partition, frame: &mut FrameBuilder, version: i16) -> Re
 mod tests {
     use super::*;
     use bytes::{Buf, Bytes};
-    use kafka_protocol::messages::fetch_response as kp;
-    use kafka_protocol::messages::{BrokerId, FetchResponse, ProducerId, TopicName};
+    use kafka_protocol::messages::{BrokerId, FetchResponse, ProducerId, TopicName, fetch_response as kp};
     use kafka_protocol::protocol::{Encodable, StrBytes};
     use smallvec::smallvec;
 

@@ -16,5 +16,4 @@ mod members;
 mod producers;
 
 pub(crate) use attempt::UnderChaos;
-pub(crate) use consumers::fetch_wait_ms;
-pub(crate) use consumers::heartbeat_interval_ms;
+pub(crate) use consumers::{fetch_wait_ms, heartbeat_interval_ms};

@@ -1,4 +1,4 @@
-//! The state of `--chaos`. `server/chaos` shows it the requests and carries out its faults.
+//! The state of `--chaos`. `testing/chaos` shows it the requests and carries out its faults.
 
 use crate::access::authorization::Authorization;
 use ottla_base::sync::Mutex;

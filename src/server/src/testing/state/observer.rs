@@ -1,4 +1,4 @@
-//! The state of `--diagnoses`: what this node has seen of its clients. `server/observe` fills it, and the rules of
+//! The state of `--diagnoses`: what this node has seen of its clients. `testing/observe` fills it, and the rules of
 //! `ottla-diagnostics` read its snapshots.
 //!
 //! A connection's [`Observed`] is locked before the node's tables.

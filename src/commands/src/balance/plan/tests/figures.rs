@@ -1,6 +1,6 @@
 //! Produces the copy counts and planning times in docs/run/balance.md. Times are printed but never asserted.
 //!
-//! `OTTLA_PLAN_REPLICAS=100000 cargo test --release -p ottla-kafka-tools --lib plan::tests::figures -- --nocapture`
+//! `OTTLA_PLAN_REPLICAS=100000 cargo test --release -p ottla-commands --lib plan::tests::figures -- --nocapture`
 //!
 //! A new cluster needs copies because Kafka places each topic independently, on overlapping ranges of brokers. On nine
 //! brokers, a topic with three partitions and three replicas gives five brokers 1, 2, 3, 2 and 1 replicas. These are

@@ -110,7 +110,7 @@ final class Run {
     /** A missing file counts as empty. */
     private String read(String name) {
         try {
-            return Files.readString(directory.resolve(name)).strip();
+            return new String(Files.readAllBytes(directory.resolve(name)), StandardCharsets.UTF_8).strip();
         } catch (IOException missing) {
             return "";
         }
