@@ -215,10 +215,12 @@ fn a_request_for_the_history_of_chaos_gets_an_empty_response_without_chaos() {
 }
 
 #[test]
-fn only_the_followers_of_a_compacted_topic_get_the_released_tag() {
+fn only_the_followers_of_a_compacted_topic_get_the_compaction_report() {
+    /// The tag and the size of the field that followers of the previous release read.
+    const REPORT: (i32, usize) = (20342, 29);
     let dir = tempfile::tempdir().unwrap();
     let brokers = super::start_cluster(NODES.map(|id| dir.path().join(id.to_string())));
-    for (policy, expected) in [("compact", Some(offset_bytes(0))), ("delete", None)] {
+    for (policy, expected) in [("compact", vec![REPORT]), ("delete", vec![])] {
         super::create_replicated(&mut brokers[0].connect(), policy, 1, 3, &[("cleanup.policy", policy)]);
         let fetch_as = |(broker, follower): (&Broker, i32)| {
             let request = fetch_request(&[(policy, 0, 0)]).with_replica_id(BrokerId(follower));
@@ -229,7 +231,8 @@ fn only_the_followers_of_a_compacted_topic_get_the_released_tag() {
             from_leader = brokers.iter().zip([2, 3, 1]).map(fetch_as).find(|partition| partition.error_code == 0);
             from_leader.is_some()
         });
-        assert_eq!(from_leader.unwrap().unknown_tagged_fields.get(&OWN_TAG), expected.as_ref(), "{policy}");
+        let fields = from_leader.unwrap().unknown_tagged_fields;
+        assert_eq!(Vec::from_iter(fields.iter().map(|(tag, bytes)| (*tag, bytes.len()))), expected, "{policy}");
     }
     super::stop_cluster(brokers);
 }
