@@ -98,7 +98,7 @@ fn no_crate_has_another_crates_name_or_modules_at_its_top() {
     for (_, root) in &roots {
         for line in std::fs::read_to_string(root).unwrap().lines() {
             let has_name = roots.iter().any(|(name, _)| line.ends_with(&format!("mod {name};")));
-            // Only a module or a function has a name in lower case, and a root re-exports neither.
+            // The name of a module is in lower case.
             let last = line.strip_prefix("pub use ottla_").and_then(|path| path.rsplit("::").next());
             if has_name || last.is_some_and(|name| name.starts_with(|c: char| c.is_lowercase() || c == '*')) {
                 wrong.push(format!("{}: {line}", root.display()));
@@ -251,13 +251,14 @@ fn only_files_outside_the_log_directories_are_written_by_their_path() {
     }
     writers.sort();
     // The spool and the default directory are written before the directories are opened, and an ephemeral directory is
-    // removed after they are closed.
+    // removed after they are closed. A report directory is not a log directory.
     let expected = [
         "boot/default_dir.rs",
         "boot/ephemeral.rs",
         "boot/ready_file.rs",
         "boot/relocation.rs",
         "boot/running.rs",
+        "telemetry/report.rs",
         "testing/state/observer.rs",
         "testing/state/seeds/spool.rs",
     ];

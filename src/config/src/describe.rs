@@ -4,7 +4,7 @@
 //! Pure: overrides and dynamic configuration are handed in from the metadata image. The order of entries is Kafka's,
 //! which is that of a Java hash map. The texts of the documentation are in [`super::documentation`].
 
-use super::broker::{BrokerConfig, EffectiveBroker};
+use super::broker_config::{BrokerConfig, EffectiveBroker};
 use super::def::{ConfigDef, DynamicMode, Scope, Unit};
 use super::dynamic::{BrokerResource, DynamicConfigs, effective, static_originals, usable};
 use super::listeners::listener_suffix;

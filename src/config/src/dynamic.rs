@@ -1,7 +1,7 @@
 //! Dynamic broker configuration (`DynamicBrokerConfig`): which settings can change at runtime, and the resulting
 //! effective configuration. This module does no I/O; the maps come from the metadata image.
 
-use super::broker::{BrokerConfig, EffectiveBroker};
+use super::broker_config::{BrokerConfig, EffectiveBroker};
 use super::def::{ConfigDef, DynamicMode, Scope, Type};
 use super::listeners::{PER_LISTENER_ONLY, listener_suffix};
 use super::value::{ConfigError, Value, parse_value};

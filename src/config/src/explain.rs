@@ -2,7 +2,7 @@
 //!
 //! Pure. Secrets are hidden. Dynamic configuration is not part of it: that is in the metadata of a running node.
 
-use super::broker::BrokerConfig;
+use super::broker_config::BrokerConfig;
 use super::def::{ConfigDef, Scope};
 use super::effect::Effect;
 use super::layers::{

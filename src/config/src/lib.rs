@@ -7,7 +7,7 @@
 //! - Values: [`value`] (parsing and validation with Kafka's texts), [`values`] (every key's parsed value), [`keys`]
 //!   (keys as constants), [`listeners`], `releases` (the topic settings of older releases), [`topic`], [`group`].
 //! - Sources: [`properties`] (the form of files), [`layers`] (file, environment, overrides), [`providers`].
-//! - A node: [`broker`] (its typed configuration), `memory` (the sizes of its budgets),
+//! - A node: [`broker_config`] (its typed configuration), `memory` (the sizes of its budgets),
 //!   `validate` (rules over several settings), `parse`, `unsupported`
 //!   (settings that prevent startup), [`notices`] (startup warnings), [`explain`] (`ottla config`), `first_file` (what
 //!   an incomplete file needs), `problems` (all errors at once).
@@ -19,7 +19,7 @@
 //!
 //! Invariant: a text that a client can see is Kafka's own.
 
-pub mod broker;
+pub mod broker_config;
 pub mod def;
 pub mod describe;
 #[cfg(test)]
@@ -57,7 +57,7 @@ mod validate;
 pub mod value;
 mod values;
 
-pub use broker::{BrokerConfig, RACK_AWARE_SELECTOR, STORAGE_URL};
+pub use broker_config::{BrokerConfig, RACK_AWARE_SELECTOR, STORAGE_URL};
 pub use def::{ConfigDef, Scope, Type};
 pub use effect::Effect;
 pub use layers::{LOG_DIR_MARGIN, Origin, Settings, Sources, VOLUME_VARIABLE};

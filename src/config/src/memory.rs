@@ -7,7 +7,7 @@
 //! - A limit only lowers a budget. Without a limit, each budget has its default.
 //! - A budget that follows the limit delays work, evicts what can be rebuilt, or at worst makes a client retry.
 
-use super::broker::BrokerConfig;
+use super::broker_config::BrokerConfig;
 use super::keys;
 use super::layers::{MEMORY_LIMIT, Settings};
 use super::value::ConfigError;

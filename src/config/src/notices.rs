@@ -3,7 +3,7 @@
 
 mod protections;
 
-use super::broker::BrokerConfig;
+use super::broker_config::BrokerConfig;
 use super::def::{ConfigDef, Scope};
 use super::effect::Effect;
 use super::layers::{self, Origin, SAMPLE, Setting, Settings};

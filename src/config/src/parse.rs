@@ -1,6 +1,6 @@
 //! Makes a [`BrokerConfig`] of [`Settings`]: parses and checks them as Kafka's `KafkaConfig` does, with Kafka's texts.
 
-use super::broker::{
+use super::broker_config::{
     BrokerConfig, DEFAULT_MEMORY_BUDGET_BYTES, FetchConfig, GroupCoordinatorConfig, KRaftConfig, LogManagerConfig,
     QuorumConfig, Roles, SocketConfig, TopicCreation,
 };
@@ -40,7 +40,7 @@ impl BrokerConfig {
         let has_broker_id = settings.get("broker.id").is_some();
         populate_synonyms(&mut settings);
         let tiering = super::keys::REMOTE_LOG_STORAGE_SYSTEM_ENABLE.name;
-        if let (Some(url), None) = (settings.get(super::broker::STORAGE_URL), settings.get(tiering))
+        if let (Some(url), None) = (settings.get(super::broker_config::STORAGE_URL), settings.get(tiering))
             && !url.value.trim().is_empty()
         {
             settings.set(tiering, "true", url.origin.without_value());

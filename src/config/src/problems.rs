@@ -3,7 +3,7 @@
 //! Invariant: the message begins with the error of [`BrokerConfig::new`], which is Kafka's. It has several lines only
 //! for an incomplete file, since a development cluster reports the last line of a node's log.
 
-use super::broker::BrokerConfig;
+use super::broker_config::BrokerConfig;
 use super::def::Scope;
 use super::first_file::{self, Completion, STRUCTURAL};
 use super::layers::Settings;

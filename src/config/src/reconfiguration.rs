@@ -4,7 +4,7 @@
 //! Pure. The texts are Kafka's; the caller wraps them as Kafka does. Deliberately different: no metrics reporter can be
 //! loaded.
 
-use super::broker::{BrokerConfig, EffectiveBroker};
+use super::broker_config::{BrokerConfig, EffectiveBroker};
 use super::def::Scope;
 use super::listeners::{Endpoint, PER_LISTENER_ONLY, listener_suffix};
 use super::table;

@@ -29,7 +29,7 @@ log.dirs=/a, /b
 #[test]
 fn without_a_file_the_built_in_values_apply() {
     let config = load(None, &[], &[]).unwrap();
-    assert_eq!((config.node_id, config.roles), (1, broker::Roles { broker: true, controller: true }));
+    assert_eq!((config.node_id, config.roles), (1, broker_config::Roles { broker: true, controller: true }));
     assert_eq!(config.listeners.len(), 1);
     assert_eq!(config.advertised_listeners[0].host.as_deref(), Some("localhost"));
     assert_eq!(config.log_dirs, ["/tmp/ottla-logs"]);

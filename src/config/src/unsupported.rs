@@ -1,6 +1,6 @@
 //! Settings that Kafka accepts but that prevent startup here, because ignoring them would be unsafe.
 
-use super::broker::{BrokerConfig, RACK_AWARE_SELECTOR};
+use super::broker_config::{BrokerConfig, RACK_AWARE_SELECTOR};
 use super::def::Scope;
 use super::effect::Effect;
 use super::layers::locate;

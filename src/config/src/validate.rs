@@ -2,7 +2,7 @@
 //!
 //! Scala's `require` prefixes its texts with "requirement failed: "; so do we.
 
-use super::broker::BrokerConfig;
+use super::broker_config::BrokerConfig;
 use super::group;
 use super::layers::locate;
 use super::topic::{hours_or, retention_ms};

@@ -4,7 +4,7 @@
 //! Invariant: a setting that is also given under its right name is applied, so its leftovers prevent no startup.
 
 use super::{BITNAMI_PREFIX, place, suggested_setting};
-use crate::broker::BrokerConfig;
+use crate::broker_config::BrokerConfig;
 use crate::layers::{self, Origin, Setting};
 use crate::listeners::Endpoint;
 use crate::providers;
