@@ -1,6 +1,7 @@
 """Starting and stopping a node."""
 
 import re
+import shutil
 import signal
 import socket
 
@@ -13,12 +14,14 @@ def test_version(stage: WineSandbox) -> None:
     assert re.match(r"ottla \d", stage.ottla("--version"))
 
 
-def test_default_directory_is_in_temp_and_nothing_warns(stage: WineSandbox) -> None:
+def test_default_directory_is_in_local_app_data_and_nothing_warns(stage: WineSandbox) -> None:
     broker = stage.serve(stage.exe, "--port=0", "--stop-with-stdin")
     broker.client().round_trip()
     broker.stop()
-    assert any(stage.temp.glob("*/orders-0"))
-    assert not re.search(r"ERROR|WARN(?!.*temporary)", broker.output())
+    [default] = stage.wine.drive_c.glob("users/*/AppData/Local/ottla-logs")
+    assert (default / "orders-0").is_dir()
+    shutil.rmtree(default)
+    assert not re.search(r"ERROR|WARN", broker.output())
 
 
 def test_end_of_stdin_stops_cleanly(stage: WineSandbox) -> None:
