@@ -2,7 +2,7 @@
 //!
 //! The layers, from the lowest: `names` (DNS), [`connection`] (framing), `login` (SASL), `session` (version
 //! negotiation), `cluster` (cached metadata and the connection pool), `call` (retries), `leaders` (routing by
-//! partition), `layout` (partition leaders), `offsets`, [`producer`] and [`consumer`]. [`config`] parses the properties
+//! partition), `layout` (partition leaders), `offsets`, [`producer`] and [`consumer`]. [`settings`] parses the properties
 //! of Java's clients, and [`error`] models their exceptions.
 //!
 //! Calls run in the caller's task. Producers and consumers spawn background tasks, which end when they are dropped.

@@ -300,7 +300,7 @@ impl ControllerCore {
         Ok(())
     }
 
-    /// Reports, before [`Self::tick`], that the call is well past [`Self::next_deadline_ms`]. The thread was busy or
+    /// Reports, before [`Self::tick`], that the call is well past [`Self::next_wakeup_ms`]. The thread was busy or
     /// paused and has read no heartbeats, so neither brokers nor voters are considered dead because of it.
     pub fn was_late(&mut self, now: Now) {
         self.node.skip_missed_ticks(now);

@@ -170,7 +170,7 @@ impl Parsed {
         schema.decode_to(payload, protobuf::Style::DefaultsWithFieldNames, Extent::ALL).ok()
     }
 
-    /// Reverses [`Parsed::decode`]. `message` selects the Protobuf message type, and defaults to the first. Returns
+    /// Encodes readable JSON. `message` selects the Protobuf message type, and defaults to the first. Returns
     /// `None` for Avro's null.
     pub fn encode_readable(&self, message: Option<&str>, json: &str) -> Result<Option<Vec<u8>>, Invalid> {
         match self {

@@ -1,11 +1,11 @@
 //! Starts a node, puts it together, and stops it.
 //!
-//! In reading order: [`start`] (the startup sequence), `options`, `config` and `declared` (the inputs), `directories`,
+//! In reading order: [`mod@start`] (the startup sequence), `options`, `config` and `declared` (the inputs), `directories`,
 //! `formatting`, [`default_dir`], `relocation` and [`ephemeral`] (log directories), `binding` (ports), `wiring` (the
 //! components of a node), `lifecycle`,
 //! [`registration`] and `assignments` (requests to the controller), [`publisher`] (applies new metadata to every
 //! component), [`housekeeping`] (periodic work), `space` (low disk space), `directory_checks` (lost volumes),
-//! `watchdog` (stall detection), `running` (the shutdown sequence). [`check`] reports startup problems in advance.
+//! `watchdog` (stall detection), `running` (the shutdown sequence). [`mod@check`] reports startup problems in advance.
 //! `strimzi` prepares startup in a pod of Strimzi's operator. `memory_limit` finds the memory limit, and `memory`
 //! returns free memory when `memory_policy` says so. `overridden` warns about options that dynamic settings override.
 //! [`headings`] groups the options in the help.

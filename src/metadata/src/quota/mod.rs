@@ -71,9 +71,9 @@ struct Sensor {
 /// What a request does to its client's sensor.
 #[derive(Clone, Copy, Debug)]
 pub enum Usage {
-    /// See [`ClientQuotas::record`].
+    /// Kafka's `recordAndGetThrottleTimeMs`. Mutations are only counted while there are tokens.
     Record(f64),
-    /// See [`ClientQuotas::record_permissively`].
+    /// Counts even if no tokens are left (`PermissiveControllerMutationQuota`).
     RecordPermissively(f64),
 }
 

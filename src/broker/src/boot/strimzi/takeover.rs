@@ -4,7 +4,7 @@
 //! Ottla controllers on empty volumes would form a separate quorum. A controller therefore starts only if no other
 //! controller runs Kafka.
 //!
-//! Invariant: [`check`] writes nothing, so the pod can go back to Kafka's image.
+//! Invariant: [`check()`] writes nothing, so the pod can go back to Kafka's image.
 
 use super::volumes::Volumes;
 use super::{LOGGER, Starting};
@@ -81,7 +81,7 @@ pub(super) fn check(node: &Starting<'_>, volumes: &Volumes<'_>) -> Result<(), St
     Ok(())
 }
 
-/// Records that the volumes have passed [`check`]. Otherwise a node that is killed early would be mistaken for a killed
+/// Records that the volumes have passed [`check()`]. Otherwise a node that is killed early would be mistaken for a killed
 /// Kafka, and rejected permanently. The mark is in `quorum-state`, because Strimzi deletes that file before it starts
 /// Kafka.
 pub(super) fn mark(node: &Starting<'_>) {

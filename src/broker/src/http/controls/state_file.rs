@@ -87,7 +87,7 @@ pub(crate) fn publish(node: &Node, staged: &Path, path: &Path) -> io::Result<()>
     Ok(())
 }
 
-/// Reads the metadata and the sections that [`write`] has stored.
+/// Reads the metadata and the sections that [`write()`] has stored.
 pub(super) fn read(node: &Node, path: &Path) -> io::Result<(MetadataImage, Vec<Bytes>)> {
     let bytes = Bytes::from(node.replicas.storage().read(path)?);
     let is_intact = |(body, crc): &(&[u8], &[u8; CRC_BYTES])| crc32c::crc32c(body) == u32::from_be_bytes(**crc);
