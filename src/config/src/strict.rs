@@ -185,7 +185,7 @@ leniencies! {
     RegistryConfig = "registry-config",
 }
 
-/// Whether a node is in strict mode. By default it is not.
+/// Whether a node is in strict mode, and the older Kafka release that it acts as. The default is neither.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Strictness {
     is_strict: bool,
@@ -196,6 +196,11 @@ impl Strictness {
     /// Strict mode, with the rules of an older Kafka `release` such as "3.6" if one is given.
     pub const fn strict(release: Option<&'static str>) -> Strictness {
         Strictness { is_strict: true, release }
+    }
+
+    /// The rules of an older Kafka `release` if one is given, without strict mode.
+    pub const fn of_release(release: Option<&'static str>) -> Strictness {
+        Strictness { is_strict: false, release }
     }
 
     #[inline]
@@ -209,7 +214,7 @@ impl Strictness {
         !self.is_strict
     }
 
-    /// The older Kafka release whose rules apply, with `--strict --as-version`.
+    /// The older Kafka release that `--as-version` names, with or without `--strict`.
     pub fn release(self) -> Option<&'static str> {
         self.release
     }

@@ -45,9 +45,10 @@ pub(super) fn notices(config: &BrokerConfig, options: &Options) -> Vec<Notice> {
 
 fn strictness(options: &Options) -> Result<Strictness, StartError> {
     let value = options.variable(strict::VARIABLE).unwrap_or_default();
+    let release = options.as_version.map(|release| release.name);
     Ok(match options.strict || parse_switch(strict::VARIABLE, value).map_err(failed)? {
-        true => Strictness::strict(options.as_version.map(|release| release.name)),
-        false => Strictness::default(),
+        true => Strictness::strict(release),
+        false => Strictness::of_release(release),
     })
 }
 
