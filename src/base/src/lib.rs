@@ -1,7 +1,7 @@
 //! The foundation of the other crates: plain types, and the interfaces to time and randomness.
 //!
 //! Modules in reading order: [`ids`], [`clock`], [`rng`], [`errors`], [`wire`], [`scram`], [`invariant`], [`sync`],
-//! [`work_memory`], and the small [`dir_kind`], [`json`], [`typed_time`] and [`words`].
+//! [`work_memory`], and the small [`dir_kind`], [`json`], [`text`], [`typed_time`] and [`words`].
 //! Runs on whatever thread calls it. Its only state is the budget of `work_memory`.
 //!
 //! Invariant: nothing here reads the system's clock or draws randomness except the two functions that
@@ -16,6 +16,7 @@ pub mod json;
 pub mod rng;
 pub mod scram;
 pub mod sync;
+pub mod text;
 pub mod typed_time;
 pub mod wire;
 pub mod words;
