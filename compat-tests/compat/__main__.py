@@ -28,7 +28,6 @@ def main():
 
     differential = suite("differential", "Kafka's console tools, compared with Apache Kafka's recorded answers")
     differential.add_argument("--only", action="append", help="a file of compat-tests/differential, without .runs")
-    differential.add_argument("--strict", action="store_true", help="run Ottla with --strict")
     differential.add_argument("--live", action="store_true", help="compare with an Apache Kafka that runs beside")
     differential.add_argument("--record", action="store_true", help="record Apache Kafka's answers")
     differential.add_argument("--document", action="store_true", help="write docs/dev/tool-differences.md")
@@ -45,11 +44,10 @@ def main():
     replies = suite("replies", "requests in every version; replies compared with Apache Kafka's field by field")
     replies.add_argument("--only", action="append", help="a file of compat-tests/replies, without .cases")
     replies.add_argument("--record", action="store_true", help="record Apache Kafka's replies anew")
-    replies.add_argument("--strict", choices=["sample", "all"], help="run Ottla with --strict, and allow only the differences that remain")
+    replies.add_argument("--strict", action="store_true", help="run Ottla with --strict, on the files in which that removes a difference")
     replies.add_argument("--verbose", action="store_true", help="print every reply")
     rights = suite("rights", "every API, asked by principals with one right each; replies compared with Apache Kafka's")
     rights.add_argument("--only", default="", help="a regular expression that titles of cases match; default: all")
-    rights.add_argument("--strict", action="store_true", help="run Ottla with --strict, and allow no difference")
     rights.add_argument("--record", action="store_true", help="record Apache Kafka's replies anew")
     oracle = suites.add_parser("acl-oracle", help="Kafka's authorizer and ours decide the same random cases")
     oracle.add_argument("--cases", type=int, default=10_000)
@@ -125,7 +123,7 @@ def main():
             return differential.write_document()
         if args.record:
             return differential.record(args.only, args.verbose)
-        return differential.main(args.target, args.only, args.verbose, args.live, args.strict)
+        return differential.main(args.target, args.only, args.verbose, args.live)
     if args.suite == "native":
         from . import native as compared
         from . import native_times
@@ -140,7 +138,7 @@ def main():
         return replies.main(args.target, args.only, args.record, args.verbose, args.strict)
     if args.suite == "rights":
         from . import rights as by_api
-        return by_api.main(args.target, args.only, args.record, args.strict)
+        return by_api.main(args.target, args.only, args.record)
     if args.suite == "acl-oracle":
         from . import acl_oracle
         return acl_oracle.main(args.cases, args.seed)

@@ -30,8 +30,8 @@ Each run has a new broker and one client, which begins when the broker says that
 - Ottla formats its directory within the time. *Ephemeral* is `--ephemeral`, as the [packages](../test/frameworks.md) start it: it does not
   wait for the disk.
 - Apache Kafka 4.4.0 is formatted before the clock starts. It has the heap and flags of its start script.
-- The console tools are `ottla kafka-console-producer`, whose record creates the topic, and then `ottla kafka-console-consumer`. The
-  starts of both processes count.
+- The console tools are `ottla kafka-topics --create`, `ottla kafka-console-producer` and `ottla kafka-console-consumer`. The starts of
+  all three processes count.
 - Java and librdkafka create the topic, produce and consume with new clients, in a process that is already running and has done so before.
 """
 
@@ -127,6 +127,7 @@ def measure(node: nodes.Ottla | nodes.Kafka, client: Client) -> Run:
 def console_tools(bootstrap: str) -> float:
     binary, where = nodes.ottla_binary(), ["--bootstrap-server", bootstrap, "--topic", "first"]
     # No time limit, with which Python would poll for the end; the tool has its own.
+    subprocess.run([binary, "kafka-topics", *where, "--create"], capture_output=True, check=True)
     subprocess.run([binary, "kafka-console-producer", *where], input=b"hello\n", capture_output=True, check=True)
     with subprocess.Popen([binary, "kafka-console-consumer", *where, "--group", "first", "--from-beginning", "--max-messages", "1",
                            "--timeout-ms", "60000"], stdout=subprocess.PIPE, stderr=subprocess.PIPE) as consumer:

@@ -261,9 +261,8 @@ def record(only=None, verbose=False):
     return 0
 
 
-def main(target, only=None, verbose=False, live=False, strict=False):
-    report = summary.Report("differential-strict" if strict else "differential")
-    nodes.Ottla.strict = strict
+def main(target, only=None, verbose=False, live=False):
+    report = summary.Report("differential")
     files, normalisers = runs.files_for(target, only), Normalisers.load()
     answers, results = {}, {}
     for name in list(files):

@@ -4,7 +4,6 @@ In each of those tests, the client `client-NAME` writes a record with acks=1, wh
 Produce rejected. The broker has the unknown setting `nonsense`. The test named `passes` succeeds. The failing
 tests are named after the broker that they use: `own`, `stopped`, `cluster` and `shared`. An earlier test has used
 the shared broker, as the client `earlier-client`.
-Each client id ends in `-kafkajs`, so that the auto-creation of the topic causes the notice about strict mode.
 """
 
 import contextlib
@@ -19,8 +18,6 @@ import termios
 import urllib.request
 from dataclasses import dataclass
 from pathlib import Path
-
-from .strict_probe import NOTICE
 
 TIMEOUT_SECONDS = 600
 FAILING = ["own", "stopped", "cluster", "shared"]
@@ -100,25 +97,6 @@ def the_web_ui_stays_until_enter(runner: Runner) -> None:
                 process.wait()
         output.seek(0)
         check_reports(output.read())
-
-
-def a_passing_run_shows_the_notice(runner: Runner) -> None:
-    """The runner must select only a passing test. The notice can be in its output or on its terminal."""
-    screen, terminal = os.openpty()
-    with open(screen, "rb", buffering=0) as user, open(terminal, "rb"):
-        done = subprocess.run(
-            ["bash", "-ec", runner.script],
-            cwd=runner.directory,
-            env=runner.env,
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            timeout=TIMEOUT_SECONDS,
-            start_new_session=True,
-            preexec_fn=lambda: fcntl.ioctl(terminal, termios.TIOCSCTTY, 0),
-        )
-        os.set_blocking(screen, False)
-        said = (done.stdout + done.stderr + (user.read(4096) or b"")).decode()
-    assert done.returncode == 0 and len(NOTICE.findall(said)) == 1, said
 
 
 def check_reports(said: str) -> None:

@@ -18,12 +18,11 @@ import time
 import urllib.request
 from collections.abc import Iterator
 from dataclasses import dataclass
-from itertools import takewhile
 from pathlib import Path
 
 from . import capabilities, first_use, nodes
 from .first_use import Program
-from .strict_probe import NOTICE, is_strict
+from .strict_probe import is_strict
 from .waiting import until
 
 AWKWARD = """a b='c' "d" $HOME;--e"""
@@ -279,33 +278,6 @@ def strict_mode_follows_the_option_and_then_the_variable(holder: Holder) -> None
     assert "OTTLA_STRICT is" in (said := holder.refusal(OTTLA_STRICT="very")) and "expected true, false" in said, said
 
 
-def a_lenient_response_gives_one_notice(holder: Holder) -> None:
-    def has_logged(process: subprocess.Popen[str], request: str) -> bool:
-        print(request, file=process.stdin, flush=True)
-        return "(ottla.strict)" in "".join(takewhile(lambda line: line != "idle\n", process.stdout))
-
-    def notices(client_id: str, lines: str, *logs: str, **env: str) -> int:
-        # A new session has no terminal, which some packages prefer to standard error.
-        with subprocess.Popen(holder.command, env=holder.env | env, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                              stderr=subprocess.PIPE, text=True, start_new_session=True) as process:
-            try:
-                # In a cluster, two nodes log the notice, and the first node does not.
-                for address in process.stdout.readline().strip().split(",")[-2:]:
-                    is_strict(address, client_id)
-                # A node writes its log after the response, so an immediate kill could lose the line.
-                until("the nodes have logged the notice", lambda: all(has_logged(process, log) for log in logs))
-                _, said = process.communicate(lines + "stop\nend\n", first_use.PATIENCE_SECONDS)
-            finally:
-                process.kill()
-        assert process.returncode == 0 and all(map(NOTICE.match, said.splitlines())), said
-        return len(said.splitlines())
-
-    assert notices("kafkajs", "restart\n", "log") == 1
-    assert notices("kafkajs", "stop\n", "log 2", "log 3", NODES="3") == 1
-    assert notices("kafkajs", "", STRICT="true") == 0
-    assert notices("rdkafka", "") == 0
-
-
 def call_registry(url: str, body: dict[str, str] | None = None) -> dict[str, object]:
     data = json.dumps(body).encode() if body else None
     request = urllib.request.Request(url, data, {"Content-Type": "application/json"})
@@ -335,5 +307,5 @@ CASES = [settings_count_and_a_stop_leaves_nothing, a_killed_test_leaves_nothing,
          a_killed_test_leaves_nothing_of_a_cluster, a_cluster_tells_of_wrong_settings, controls_reach_a_broker_while_it_runs,
          controls_go_to_a_node_that_runs, controls_warn_of_nothing_and_ignore_proxies_and_the_users_admin_listener,
          an_older_version_holds_also_after_a_restart,
-         strict_mode_follows_the_option_and_then_the_variable, a_lenient_response_gives_one_notice,
+         strict_mode_follows_the_option_and_then_the_variable,
          the_schema_registry_keeps_its_url_and_schemas_through_a_restart]

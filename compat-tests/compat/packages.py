@@ -132,11 +132,6 @@ class Project:
                 with self.case(f"{name}: {promise.__name__.replace('_', ' ')}"):
                     promise(failed_tests.Runner(script, directory, self.env))
 
-    def shows_notice(self, folder: str, *scripts: str) -> None:
-        for script in scripts:
-            with self.case(f"a passing run shows the notice about strict mode: {script}"):
-                failed_tests.a_passing_run_shows_the_notice(failed_tests.Runner(script, self.directory / folder, self.env))
-
 
 def blocks_of(page: str) -> dict[str, str]:
     return dict(re.findall(r"(?ms)^```\w+ (\S+)\n(.*?)^```", page))
@@ -186,7 +181,7 @@ def python(project: Project) -> None:
     project.build_foreign()
     fixtures.write_recipes(project.directory)
     shutil.copy(strict_probe.__file__, project.directory)
-    project.follow_page(says="= 82 passed in")
+    project.follow_page(says="= 81 passed in")
     for header, _, platform in FOREIGN.values():
         with project.case(f"pip chooses the wheel for {platform}"):
             project.shell('pip install --no-index --find-links "$DIST" --platform "$1" --only-binary :all: --target "$2" ottla',
@@ -200,7 +195,6 @@ def python(project: Project) -> None:
     project.keeps_promises("python", project.directory / "holder.py")
     project.shell("pip install pytest-xdist==3.9.0 execnet==2.1.2", tries=3)
     project.shows_failed_tests({"pytest": "pytest", "xdist": "pytest -n 1"})
-    project.shows_notice("failing", "pytest -n 2 --dist each -k passes")
 
 
 def node(project: Project) -> None:
@@ -220,8 +214,6 @@ def node(project: Project) -> None:
     project.shell("mkdir failing; cd failing; echo {} > package.json; npm install jest@29.7.0 vitest@3.2.7 vite@6", tries=3)
     project.shows_failed_tests({"node:test": "node --test of-node.js", "Jest": "node_modules/.bin/jest of-jest",
                                 "Vitest": "node_modules/.bin/vitest run of-vitest"})
-    project.shows_notice("failing", "node --test --test-name-pattern passes of-node.js", "node_modules/.bin/jest of-jest -t passes",
-                         "node_modules/.bin/vitest run of-vitest -t passes")
     node_on_other_platforms(project)
 
 
@@ -258,7 +250,6 @@ def java(project: Project) -> None:
         fcntl.flock(lock, fcntl.LOCK_EX)
         shutil.rmtree(repository / "ottla", ignore_errors=True)
         project.follow_page(says="Tests run: 26, Failures: 0, Errors: 0, Skipped: 0")
-        project.shows_notice(".", "mvn -B test -Dtest=Lenient")
         with project.case("OTTLA_CHAOS puts a test under chaos, and its failure says how to repeat it"):
             project.shell("OTTLA_CHAOS=7 OTTLA_CHAOS_ONLY=evict mvn -B test -Dtest=Failing", code=1,
                           says=r"(?s)creates failed\n.*ottla: chaos:\n.*OTTLA_CHAOS=7 OTTLA_CHAOS_ONLY=evict\n.*ottla: [^\n]*seed 7")
@@ -290,7 +281,6 @@ def go(project: Project) -> None:
         said = project.holder(project.directory / "hold").refusal(PATH=str(project.directory))
         assert "ottla cannot be run (OTTLA_BIN names the binary, or else it is on the PATH)" in said, said
     project.shows_failed_tests({"go test": "go test -count=1 ."})
-    project.shows_notice("failing", "go test -count=1 -run Passes ./...")
 
 
 def use_go_module(directory: Path) -> None:

@@ -75,11 +75,12 @@ class Process:
 
 
 def first_ack(*args):
-    """Seconds from exec to the first acknowledged record of a topic that does not exist yet."""
+    """Seconds from exec to the first acknowledged record of a topic that is created for it."""
     with Process(*args) as process:
         deadline = process.begin + 60
         sock = connect(process.address())
-        while metadata(sock, "first") != 0 or produce(sock, "first") != 0:
+        probe.create_topic(sock, "first")
+        while produce(sock, "first") != 0:
             assert time.monotonic() < deadline, "no acknowledgement"
         seconds = time.monotonic() - process.begin
         sock.close()
@@ -343,7 +344,9 @@ def unread_log(report):
             with connect(ready.read_text().strip()) as sock:
                 try:
                     # Lines of more than the 64 KiB that a pipe holds.
-                    answered = all(auto_creates(sock, f"t{topic}") for topic in range(600))
+                    for topic in range(600):
+                        probe.create_topic(sock, f"t{topic}")
+                    answered = auto_creates(sock, "last")
                 except OSError as error:
                     answered = error
             report.check("it serves when nobody reads its log", answered is True, answered)

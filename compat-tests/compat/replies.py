@@ -24,9 +24,10 @@ DATA = cache.COMPAT / "replies"
 RECORDED = DATA / "recorded"
 UNTIL_SECONDS = 60
 # The values of `remains`, which differences.toml explains.
-REASONS_TO_REMAIN = {"protects data", "both fail", "stricter", "not observable", "informational"}
-# The files that `--strict sample` runs in addition to those with a difference that strict mode removes.
-STRICT_SAMPLE = {"10-metadata", "50-groups", "92-txn-offsets"}
+REASONS_TO_REMAIN = {"protects data", "bug of Kafka", "both fail", "stricter", "not observable", "informational"}
+# The files on which --strict has an effect.
+STRICT_FILES = {"52-consumer-groups", "53-consumer-patterns", "58-share-groups", "61-streams-groups", "62-streams-topologies",
+                "63-streams-restart", "99-leniencies"}
 # Kafka answers these when its controller is done, some milliseconds before its broker has followed.
 CHANGES = {"CreateTopics", "DeleteTopics", "CreatePartitions", "AlterConfigs", "IncrementalAlterConfigs", "AlterClientQuotas", "ElectLeaders",
            "AlterPartitionReassignments", "UpdateFeatures", "AlterUserScramCredentials", "DeleteRecords", "AlterReplicaLogDirs"}
@@ -321,7 +322,7 @@ class Differences:
 
     def unclassified(self) -> list[str]:
         """Returns the entries that do not have exactly one valid `strict` or `remains`."""
-        # A Rust test keeps this section equal to the broker's table of leniencies.
+        # A Rust test keeps this section equal to the broker's table of rules.
         page = (cache.ROOT / "docs" / "reference" / "strict.md").read_text()
         section = page.partition("\n## What strict mode changes")[2].partition("\n## ")[0]
         valid = {(name, None) for name in re.findall(r"^\| `([\w-]+)`", section, re.MULTILINE)} | {(None, why) for why in REASONS_TO_REMAIN}
@@ -493,20 +494,20 @@ def compare(run: Runner, rules: Rules, differences: Differences | None, report: 
     return replies
 
 
-def main(target, only, to_record, verbose, strict=None):
+def main(target, only, to_record, verbose, strict=False):
     report = summary.Report("replies-strict" if strict else "replies")
     for directory in ("replies", "tiered"):
         unclassified = Differences(cache.COMPAT / directory / "differences.toml").unclassified()
         report.check(f"every entry of {directory}/differences.toml has a valid `strict` or `remains`", not unclassified, "; ".join(unclassified))
-    if strict == "sample" and not only:
-        only = STRICT_SAMPLE | {entry["case"].partition(":")[0] for entry in Differences().entries if "strict" in entry}
+    if strict and not only:
+        only = STRICT_FILES
     corpora = [cases.parse(path) for path in sorted(DATA.glob("*.cases")) if not only or path.stem in only]
     with WireJvm() as jvm:
         if to_record:
             return record(jvm, corpora, report)
-        rules, differences, samples, seen, apis = Rules.load(), Differences(strict=bool(strict)), [], set(), set()
+        rules, differences, samples, seen, apis = Rules.load(), Differences(strict=strict), [], set(), set()
         for corpus in corpora:
-            node, run = run_file(jvm, corpus, target, bool(strict))
+            node, run = run_file(jvm, corpus, target, strict)
             apis |= {(reply.listener, reply.api, reply.api_version) for reply in run.replies}
             for reply, normal in compare(run, rules, None if target == "kafka" else differences, report, corpus.name):
                 if verbose:

@@ -163,6 +163,8 @@ def ask(jvm: replies.WireJvm, target: str, rules: replies.Rules, only: str) -> A
     node = nodes.node(target, settings={**corpus.settings, **settings()})
     # A node that formats itself has a cluster id of its own, which some replies name.
     node.format = ["--standalone"]
+    # Otherwise heartbeat intervals depend on what is pending.
+    node.strict = True
     with node:
         asker = Asker(jvm, node, corpus, rules)
         asker.turn_to(node)
@@ -208,9 +210,8 @@ def check_coverage(rounds: list[Round], report: summary.Report) -> None:
     print(f"  {sum(len(asked.normal) for asked in rounds)} replies, to {len(sent)} versions of APIs on two listeners")
 
 
-def main(target: str, only: str, to_record: bool, strict: bool = False) -> int:
-    report = summary.Report("rights-strict" if strict else "rights")
-    nodes.Ottla.strict = strict
+def main(target: str, only: str, to_record: bool) -> int:
+    report = summary.Report("rights")
     own = tomllib.loads((DATA / "rules.toml").read_text())["rule"]
     rules = replies.Rules(replies.Rules.load().entries + own)
     with replies.WireJvm() as jvm:
@@ -218,7 +219,7 @@ def main(target: str, only: str, to_record: bool, strict: bool = False) -> int:
             record(jvm, rules, report)
             return report.close()
         asker = ask(jvm, target, rules, only)
-    differences = None if target == "kafka" else replies.Differences(DATA / "rules.toml", strict)
+    differences = None if target == "kafka" else replies.Differences(DATA / "rules.toml")
     recorded = replies.read_recorded("rights")
     for asked in asker.rounds:
         request = asked.request

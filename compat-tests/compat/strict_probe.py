@@ -1,28 +1,31 @@
-"""Finds out from a response whether a broker is in strict mode."""
+"""Finds out whether a development node is in strict mode."""
 
-import re
 import socket
 import struct
-import uuid
 
 TIMEOUT_SECONDS = 120
-METADATA, UNKNOWN_TOPIC_OR_PARTITION = 3, 3
-# The line with which a test package recommends strict mode.
-NOTICE = re.compile(r"ottla: .*--strict")
+METADATA, DESCRIBE_CONFIGS, BROKER = 3, 32, 4
+DELAY = "group.initial.rebalance.delay.ms"
 
 
-def is_strict(address: str, client_id: str = "probe") -> bool:
-    """Triggers the auto-creation of a topic, and returns whether the response has Kafka's error."""
+def is_strict(address: str) -> bool:
+    """Returns whether the node has Kafka's initial rebalance delay instead of none."""
     host, _, port = address.rpartition(":")
-    topic = string(f"probe-{uuid.uuid4()}")
-    request = struct.pack(">hhi", METADATA, 1, 1) + string(client_id) + struct.pack(">i", 1) + topic
-    with socket.create_connection((host, int(port)), TIMEOUT_SECONDS) as broker, broker.makefile("rb") as stream:
-        broker.sendall(struct.pack(">i", len(request)) + request)
-        response = stream.read(int.from_bytes(stream.read(4), "big"))
-    # A topic's error code precedes its name.
-    error = int.from_bytes(response[: response.index(topic)][-2:], "big")
-    assert error in (0, UNKNOWN_TOPIC_OR_PARTITION), f"Metadata returned error {error}"
-    return error == UNKNOWN_TOPIC_OR_PARTITION
+    with socket.create_connection((host, int(port)), TIMEOUT_SECONDS) as node, node.makefile("rb") as stream:
+
+        def call(api: int, body: bytes) -> bytes:
+            request = struct.pack(">hhi", api, 1, 1) + string("probe") + body
+            node.sendall(struct.pack(">i", len(request)) + request)
+            return stream.read(int.from_bytes(stream.read(4), "big"))
+
+        # A broker's id precedes its host and port.
+        brokers = call(METADATA, struct.pack(">i", 0))
+        node_id = int.from_bytes(brokers[: brokers.index(string(host) + struct.pack(">i", int(port)))][-4:], "big")
+        resource = struct.pack(">ib", 1, BROKER) + string(str(node_id))
+        described = call(DESCRIBE_CONFIGS, resource + struct.pack(">i", 1) + string(DELAY) + b"\0")
+    value = described.partition(string(DELAY))[2]
+    assert value.startswith((string("0"), string("3000"))), described
+    return value.startswith(string("3000"))
 
 
 def string(text: str) -> bytes:

@@ -1,4 +1,4 @@
-"""Overcomes strict mode's first-use errors on other nodes, prints the report's failed requests, and fails."""
+"""Retries an auto-creation on another node, prints the report's failed requests, and fails."""
 
 import json
 import os

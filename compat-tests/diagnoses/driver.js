@@ -23,6 +23,18 @@ function kafka(clientId, settings, retries) {
   })
 }
 
+/** The library fails if it subscribes to a topic that this request auto-creates. */
+async function subscribe(consumer, subscription) {
+  for (;;) {
+    try {
+      return await consumer.subscribe(subscription)
+    } catch (error) {
+      if (error.type !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
+      await sleep(100)
+    }
+  }
+}
+
 const steps = {
   async producer(name, ...words) {
     const settings = settingsOf(words)
@@ -72,7 +84,7 @@ const steps = {
       }
     }
     await consumer.connect()
-    await consumer.subscribe({ topic, fromBeginning: settings['auto.offset.reset'] === 'earliest' })
+    await subscribe(consumer, { topic, fromBeginning: settings['auto.offset.reset'] === 'earliest' })
     // It returns when the member has joined, which some cases prevent.
     consumer.run({ autoCommit: settings['enable.auto.commit'] !== 'false', eachMessage }).catch(console.error)
   },

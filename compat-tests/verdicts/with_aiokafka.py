@@ -19,6 +19,14 @@ async def first_group() -> None:
 
 
 @program
+async def offsets_of_new_group() -> None:
+    admin = AIOKafkaAdminClient(bootstrap_servers=BOOTSTRAP)
+    await admin.start()
+    assert not await admin.list_consumer_group_offsets(NAME), "a new group has offsets"
+    await admin.close()
+
+
+@program
 async def first_transaction() -> None:
     async with AIOKafkaProducer(bootstrap_servers=BOOTSTRAP, transactional_id=NAME) as producer:
         for _ in range(2):

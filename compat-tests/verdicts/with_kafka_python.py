@@ -12,6 +12,11 @@ def produce() -> None:
     producer.close()
 
 
+def list_offsets() -> None:
+    admin = KafkaAdminClient(bootstrap_servers=BOOTSTRAP)
+    assert not admin.list_group_offsets([NAME])[NAME], "a new group has offsets"
+
+
 @program
 def first_group() -> None:
     consumer = KafkaConsumer("orders", bootstrap_servers=BOOTSTRAP, group_id=NAME, auto_offset_reset="earliest")
@@ -21,8 +26,20 @@ def first_group() -> None:
 
 @program
 def first_group_offsets() -> None:
-    admin = KafkaAdminClient(bootstrap_servers=BOOTSTRAP)
-    assert not admin.list_group_offsets([NAME])[NAME], "a new group has offsets"
+    list_offsets()
+
+
+@program
+def offsets_of_new_group() -> None:
+    list_offsets()
+
+
+@program
+def read_until_idle() -> None:
+    group = {"group_id": NAME, "auto_offset_reset": "earliest"}
+    consumer = KafkaConsumer("orders", bootstrap_servers=BOOTSTRAP, consumer_timeout_ms=2000, **group)
+    assert list(consumer), "the job read nothing"
+    consumer.close()
 
 
 @program

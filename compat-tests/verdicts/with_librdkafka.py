@@ -1,28 +1,29 @@
 """Naive programs for librdkafka, through confluent-kafka. See compat/suites/verdicts for the rules."""
 
 import time
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition, admin
+from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaException, Producer, TopicPartition, admin
 from naive import BOOTSTRAP, NAME, main, program, received
 
 CONFIG = {"bootstrap.servers": BOOTSTRAP}
 
 
-def create_topic() -> Any:
+def create_topic(partitions: int = 1) -> Any:
     client = admin.AdminClient(CONFIG)
-    client.create_topics([admin.NewTopic(NAME, 1, 1)])[NAME].result()
+    client.create_topics([admin.NewTopic(NAME, partitions, 1)])[NAME].result()
     return client
 
 
-def new_consumer() -> Any:
-    return Consumer({**CONFIG, "group.id": NAME, "auto.offset.reset": "earliest"})
+def new_consumer(settings: dict[str, str] | None = None) -> Any:
+    return Consumer({**CONFIG, "group.id": NAME, "auto.offset.reset": "earliest", **(settings or {})})
 
 
-def produce() -> None:
+def produce(partition: int = -1) -> None:
     errors = []
     producer = Producer(CONFIG)
-    producer.produce(NAME, b"hello", on_delivery=lambda error, _: errors.append(error))
+    producer.produce(NAME, b"hello", partition=partition, on_delivery=lambda error, _: errors.append(error))
     producer.flush()
     if errors != [None]:
         raise KafkaException(*errors)
@@ -50,6 +51,73 @@ def poll_once() -> None:
     # Kafka delays a group's first rebalance for longer than this.
     assert consumer.poll(1.0), "the poll returned no record"
     consumer.close()
+
+
+@program
+def poll_once_after_assign() -> None:
+    consumer = new_consumer()
+    consumer.assign([TopicPartition("orders", 0)])
+    assert consumer.poll(1.0), "the poll returned no record"
+    consumer.close()
+
+
+@program
+def poll_once_with_consumer_protocol() -> None:
+    consumer = new_consumer({"group.protocol": "consumer"})
+    consumer.subscribe(["orders"])
+    assert consumer.poll(1.0), "the poll returned no record"
+    consumer.close()
+
+
+@program
+def committed_within_a_second() -> None:
+    consumer = new_consumer()
+    assert consumer.committed([TopicPartition("orders", 0)], timeout=1)[0].offset < 0, "a new group has an offset"
+    consumer.close()
+
+
+@program
+def seek_after_one_poll() -> None:
+    consumer = new_consumer()
+    consumer.subscribe(["orders"])
+    consumer.poll(1.0)
+    assert consumer.assignment(), "there is no partition to seek in"
+    consumer.seek(TopicPartition("orders", 0, 0))
+    consumer.close()
+
+
+@program
+def latest_after_a_sleep() -> None:
+    create_topic()
+    consumer = new_consumer({"auto.offset.reset": "latest"})
+    consumer.subscribe([NAME])
+    with ThreadPoolExecutor() as service:
+        message = service.submit(consumer.poll, 6.0)
+        time.sleep(2)
+        produce()
+    assert message.result(), "the record was skipped"
+    consumer.close()
+
+
+@program
+def workers_share_records() -> None:
+    def work(start_seconds: float) -> list[object]:
+        time.sleep(start_seconds)
+        consumer, mine = new_consumer(), list[object]()
+        consumer.subscribe([NAME])
+        while len(done) < 2:
+            if message := consumer.poll(0.1):
+                mine.append(message)
+                done.append(message)
+        consumer.close()
+        return mine
+
+    create_topic(2)
+    produce(0)
+    produce(1)
+    done: list[object] = []
+    with ThreadPoolExecutor() as workers:
+        assert all(workers.map(work, [0, 0.3])), "one worker got all records"
 
 
 @program
@@ -117,6 +185,23 @@ def topics_are_sorted() -> None:
         created.result()
     names = list(client.list_topics().topics)
     assert names == sorted(names), "the topics are not sorted"
+
+
+@program
+def offsets_are_sorted() -> None:
+    client, consumer = create_topic(6), new_consumer()
+    produce()
+    consumer.commit(offsets=[TopicPartition(NAME, index, 0) for index in range(6)], asynchronous=False)
+    listed = client.list_consumer_group_offsets([ConsumerGroupTopicPartitions(NAME)])[NAME].result()
+    assert [it.partition for it in listed.topic_partitions] == list(range(6)), "the partitions are not sorted"
+
+
+@program
+def create_with_schema_validation() -> None:
+    client = admin.AdminClient(CONFIG)
+    topic = admin.NewTopic(NAME, 1, 1, config={"confluent.value.schema.validation": "true"})
+    failure = client.create_topics([topic])[NAME].exception()
+    assert not failure, failure.args[0].name()
 
 
 @program

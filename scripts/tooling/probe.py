@@ -60,8 +60,17 @@ def metadata(sock: socket.socket, topic: str) -> int:
     return int(struct.unpack_from(">h", answer, at + 4)[0])
 
 
+def create_topic(sock: socket.socket, topic: str) -> None:
+    """Sends CreateTopics v4 with the default numbers of partitions and replicas."""
+    answer = call(
+        sock, 19, 4, struct.pack(">i", 1) + string(topic) + struct.pack(">ihiii?", -1, -1, 0, 0, 60_000, False)
+    )
+    (error,) = struct.unpack_from(">h", answer, 8 + len(string(topic)))
+    assert error == 0, f"CreateTopics returned error {error} for {topic}"
+
+
 def auto_creates(sock: socket.socket, topic: str) -> bool:
-    """Retries while the topic is unknown, as clients do: a node waits only two seconds for its creation."""
+    """Retries while the topic is unknown, as clients do, because the request that creates it gets an error."""
     deadline = time.monotonic() + 60
     while (error := metadata(sock, topic)) == UNKNOWN_TOPIC_OR_PARTITION and time.monotonic() < deadline:
         time.sleep(0.01)

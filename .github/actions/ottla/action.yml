@@ -12,8 +12,8 @@ inputs:
     default: "false"
   strict:
     description: >-
-      With `true`, clients get Kafka's response wherever Ottla's is more lenient. `true` and `false` set OTTLA_STRICT,
-      so they also apply to the brokers that later steps start.
+      With `true`, groups wait as long as on Kafka, which finds more bugs and makes tests slower. `true` and `false` set
+      OTTLA_STRICT, so they also apply to the brokers that later steps start.
     default: ""
   nodes:
     description: How many nodes to start. With more than one, later steps can run `ottla cluster kill 2`.

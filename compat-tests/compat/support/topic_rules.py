@@ -1,6 +1,6 @@
 """One list of operations that shows a broker's topic settings, and the recorded results of older Kafka releases.
 
-The `older-kafka` suite runs the list on Kafka, and the `as-version` suite on `ottla --strict --as-version`.
+The `older-kafka` suite runs the list on Kafka, and the `as-version` suite on `ottla --as-version`.
 """
 
 import io

@@ -47,7 +47,7 @@ OTHERS = {
     "swallows_rejected_schema": [r"^  Clients used only the schema registry\.\n$"],
 }
 FLAGS = {
-    "gives_up_before_assignment": ["--strict", "--override=group.initial.rebalance.delay.ms=200000"],
+    "gives_up_before_assignment": ["--override=group.initial.rebalance.delay.ms=200000"],
     "swallows_rejected_schema": ["--schema-registry=0"],
 }
 # A pattern for each failed request on one node. In a cluster, a retry can succeed on another node.

@@ -7,7 +7,7 @@ from compat.harness import OTTLA
 from compat.runner import Run, Test, discover
 from compat.support import topic_rules
 
-from . import stock_clients, test_apis, test_strict
+from . import stock_clients, test_apis, test_topic_settings
 from .stage import PATCHES
 
 
@@ -18,5 +18,5 @@ def tests(run: Run) -> Iterator[Test]:
         for release in PATCHES:
             yield Test(f"apis: {release}", partial(test_apis.api_versions, release))
         for patch in topic_rules.PATCHES:
-            yield Test(f"strict: {patch}", partial(test_strict.recorded_results, patch))
+            yield Test(f"topic settings: {patch}", partial(test_topic_settings.recorded_results, patch))
         yield from discover("compat.suites.as_version")

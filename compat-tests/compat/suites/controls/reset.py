@@ -61,7 +61,7 @@ def purge_deleted_topic(stage: ControlledBroker, client: Client, way: str) -> No
         if isinstance(client, Producer):
             [refusal] = client.write("orders", "refused")
             if refusal == "UNKNOWN_TOPIC_OR_PARTITION":
-                # A deleted topic is first reported as unknown, as in Kafka, and is created a moment later.
+                # The request that auto-creates a topic gets this error, and the topic appears a moment later.
                 until("the topics are", lambda: "orders" in stage.admin.topics(), stage.admin.topics)
             else:
                 same(refusal, "UNKNOWN_TOPIC_ID")

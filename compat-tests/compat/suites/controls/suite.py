@@ -35,8 +35,8 @@ def tests(run: Run) -> list[Test]:
         Test(f"ottla run --test-controls --nodes {count}", partial(check_ottla_run, count), weight=count)
         for count in (1, 3)
     ]
-    commands.append(Test("a strict cluster's snapshot has the last commit", check_snapshot_after_commit, weight=3))
-    commands.append(Test("a retry on another node withdraws a first-use error", check_retry_elsewhere, weight=3))
+    commands.append(Test("a cluster's snapshot has the last commit", check_snapshot_after_commit, weight=3))
+    commands.append(Test("a retry on another node withdraws an auto-creation's error", check_retry_elsewhere, weight=3))
     return [*interleaved(cases), *commands, Test("the duration of a reset", time_resets, is_alone=True)]
 
 
@@ -74,18 +74,18 @@ def check_ottla_run(count: int, _: Case) -> None:
 
 def check_snapshot_after_commit(_: Case) -> None:
     program = [clients.python("librdkafka")[0], PROGRAMS / "snapshot_after_commit.py"]
-    command = [nodes.ottla_binary(), "run", "--strict", "--test-controls", "--nodes=3", "--", *program]
+    command = [nodes.ottla_binary(), "run", "--test-controls", "--nodes=3", "--", *program]
     done = subprocess.run(command, capture_output=True, text=True, timeout=600, check=False)
     assert done.returncode == 0 and done.stdout.split() == ["7"] * 3, done
 
 
 def check_retry_elsewhere(_: Case) -> None:
     program = [sys.executable, str(PROGRAMS / "retry_elsewhere.py")]
-    command = [str(nodes.ottla_binary()), "run", "--strict", "--test-controls", "--nodes=3", "--", *program]
+    command = [str(nodes.ottla_binary()), "run", "--test-controls", "--nodes=3", "--", *program]
     done = subprocess.run(command, capture_output=True, text=True, timeout=600, check=False)
     # The program prints the report of the test controls, and `ottla run` prints its own.
     for report in (done.stdout, done.stderr):
-        assert re.findall(r'\(--strict\): topic "(\w+)"', report) == ["abandoned"], done
+        assert re.findall(r'\(retriable\): topic "(\w+)"', report) == ["abandoned"], done
 
 
 def time_resets(case: Case) -> None:

@@ -182,7 +182,7 @@ def write_transactions(source: Source, plain: Any) -> None:
     producer.begin_transaction()
     write(producer, "transactions", numbered("open", 2), 1)
     write(plain, "transactions", numbered("after the last stable offset", 1), 1)
-    same(list(source.watermarks("transactions").values()), [(0, 15), (0, 20), (0, 9)])
+    TIMEOUT.until("the markers", lambda: list(source.watermarks("transactions").values()) == [(0, 15), (0, 20), (0, 9)])
     same(len(source.records("transactions")), 13)
 
 

@@ -1,19 +1,18 @@
-"""Checks that naive programs get the same verdict from `ottla run --strict` as from Apache Kafka.
+"""Checks that naive programs get the same verdict from `ottla run` as from Apache Kafka.
 
-The programs of compat-tests/verdicts are written as their clients' READMEs suggest, without added retries or sleeps.
-Each run gets a new broker, and is compared with Kafka's recorded verdict:
+The programs of compat-tests/verdicts are written as their clients' READMEs suggest, without added retries.
+Each run gets a new broker, and is compared with Kafka's recorded verdict, by default and with `--strict`:
 
 - A program that always passes on Kafka must pass. If its name starts with `patient`, it sleeps for a second after a
   change, and must also pass with five seeds of `--chaos-only races`.
-- A program that always fails must fail with one of the errors that it got from Kafka.
-- A flaky program must fail with such an error within ten seeds of `--chaos-only races`.
+- A program that fails on Kafka must fail with one of the errors that it got there.
+- A program of `WAITS` must agree only with `--strict`.
+- A program of `RACES` must pass by default, and fail within ten seeds of `--strict --chaos-only races`.
 
-Each program also runs once without `--strict`. That verdict is only counted, but the notice that suggests `--strict` is
-checked. Times are printed, and never fail the suite. The gate runs only a sample without `--strict`, and leaves out the
-known disagreements and the tables.
+Times are printed, and never fail the suite. With `--strict`, the gate runs only `WAITS`, `RACES` and two clients.
 
 `--record --only CLIENT/NAME` adds runs on Kafka to a program's counts. If the program, its client or Kafka has changed,
-delete its entry in kafka.json first. Do not remove a program because it disagrees: add it to `DISAGREEMENTS`.
+delete its entry in kafka.json first. Do not remove a program because it disagrees: list it in suite.py with the reason.
 """
 
 from argparse import ArgumentParser
@@ -27,4 +26,4 @@ def options(parser: ArgumentParser) -> None:
     )
 
 
-COMMAND = Suite("naive programs of eight clients get Apache Kafka's verdict under --strict", options, jobs=4)
+COMMAND = Suite("naive programs of eight clients get Apache Kafka's verdict", options, jobs=4)

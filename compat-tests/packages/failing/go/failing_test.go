@@ -64,7 +64,7 @@ func TestShared(t *testing.T) {
 }
 
 func beRefused(t *testing.T, controls *ottlatest.Controls, servers, name string) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(servers), kgo.ClientID("client-"+name+"-kafkajs"),
+	client, err := kgo.NewClient(kgo.SeedBrokers(servers), kgo.ClientID("client-"+name),
 		kgo.AllowAutoTopicCreation(), kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
 	if err != nil {
 		t.Fatal(err)

@@ -7,13 +7,8 @@ const SETTINGS = { nonsense: 1 };
 const TIMEOUT_MS = 120_000;
 
 async function beRefused(server, name) {
-  const clientId = `client-${name}-kafkajs`;
+  const clientId = `client-${name}`;
   const kafka = new Kafka({ brokers: [server.bootstrapServers], clientId, logLevel: logLevel.NOTHING });
-  // On Kafka, this subscription to a missing topic fails.
-  const consumer = kafka.consumer({ groupId: "billing" });
-  await consumer.connect();
-  await consumer.subscribe({ topic: "orders" });
-  await consumer.disconnect();
   const producer = kafka.producer();
   await producer.connect();
   await producer.send({ topic: "orders", messages: [{ value: "placed" }], acks: 1 });

@@ -8,7 +8,7 @@ SETTINGS = {"nonsense": 1}
 
 
 def be_refused(kafka, name):
-    client_id = f"client-{name}-kafkajs"
+    client_id = f"client-{name}"
     producer = Producer({"bootstrap.servers": kafka.bootstrap_servers, "client.id": client_id, "acks": 1})
     producer.produce("orders", b"placed")
     producer.flush(120)

@@ -5,9 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import java.util.List;
 import java.util.Map;
 import org.apache.kafka.clients.admin.Admin;
-import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.common.config.ConfigResource;
-import org.apache.kafka.common.serialization.StringDeserializer;
 import org.junit.jupiter.api.Test;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.test.annotation.DirtiesContext;
@@ -25,11 +23,8 @@ class StrictTest {
     EmbeddedOttlaBroker kafka;
 
     @Test
-    void clientsGetKafkasResponseAndRebalanceDelay() throws Exception {
+    void groupsGetKafkasRebalanceDelay() throws Exception {
         Map<String, Object> servers = Map.of("bootstrap.servers", kafka.getBrokersAsString());
-        try (var consumer = new KafkaConsumer<>(servers, new StringDeserializer(), new StringDeserializer())) {
-            assertThat(consumer.partitionsFor("missing")).isEmpty();
-        }
         try (var admin = Admin.create(servers)) {
             var broker = new ConfigResource(ConfigResource.Type.BROKER, "0");
             var settings = admin.describeConfigs(List.of(broker)).all().get().get(broker);

@@ -1,4 +1,4 @@
-"""Tests `--strict --as-version`: Kafka's recorded results, a cluster, stored data, and tiny segments."""
+"""Tests topic settings under `--as-version`: Kafka's recorded results, a cluster, stored data, and tiny segments."""
 
 import contextlib
 import json
@@ -19,13 +19,8 @@ OLD_SETTINGS = {"segment.bytes": 200, "message.format.version": "2.8", DIFFERENC
 
 
 def recorded_results(patch: str, case: Case) -> None:
-    differences = topic_rules.differences(results_with(case, "--strict", "--as-version", patch), expected(patch))
+    differences = topic_rules.differences(results_with(case, "--as-version", patch), expected(patch))
     case.check(f"topic settings work as in Kafka {patch}", not differences, "\n".join(differences))
-
-
-def test_without_strict(case: Case) -> None:
-    differences = topic_rules.differences(results_with(case, "--as-version", "3.6"), results_with(case))
-    case.check("--as-version changes no topic setting", not differences, differences)
 
 
 def results_with(case: Case, *options: str) -> Results:
@@ -53,8 +48,8 @@ def test_cluster(case: Case) -> None:
     topic = {"name": "single", "partitions": 3, "replicas": 1, "config": config, "records": records}
     seed = case.directory() / "seed.json"
     seed.write_text(json.dumps({"schemas": [{"subject": "ids", "schema": {"type": "long"}}], "topics": [topic]}))
-    options = ["--seed", str(seed), "--schema-registry", "0", "--override=group.initial.rebalance.delay.ms=0"]
-    started = case.process("cluster", "--ephemeral", "--strict", "--as-version", "2.8", *options)
+    options = ["--seed", str(seed), "--schema-registry", "0"]
+    started = case.process("cluster", "--ephemeral", "--as-version", "2.8", *options)
     read = started.tool("kafka-console-consumer --topic single --from-beginning --max-messages 3")
     case.check("a group reads the seed", read.split() == ["seeded"] * 3, read)
     with client_of(started.bootstrap) as client:
@@ -80,8 +75,8 @@ def leader_of(started: Process, topic: str) -> contextlib.AbstractContextManager
 
 
 def test_stored_data(case: Case) -> None:
-    """Opens one directory alternately with and without the options."""
-    older = ["--strict", "--as-version", "2.8"]
+    """Opens one directory alternately with and without the option."""
+    older = ["--as-version", "2.8"]
     (admin_port,) = nodes.free_ports(1)
     controls = ["--test-controls", "--admin-listener", f"127.0.0.1:{admin_port}"]
     home = case.directory()
@@ -90,7 +85,7 @@ def test_stored_data(case: Case) -> None:
         case.check("2.8 accepts its settings and records", not any(errors), errors)
         described = client.describe("old")
     with opened(home) as (node, client):
-        case.check("all records are there without the options", count(node, "old") == 10)
+        case.check("all records are there without the option", count(node, "old") == 10)
         errors = [client.create("new", {"compression.zstd.level": 5}), client.create("plain", {})]
         differences = topic_rules.differences(client.describe("old"), client.describe("plain"))
         case.check("older settings are hidden", not differences, differences)
@@ -125,7 +120,7 @@ def test_tiny_segments(case: Case) -> None:
     """Writes more segments than the node may open files."""
     files_max, segments, growth_mib_max = 256, 600, 16
     home = case.directory()
-    node = Process(home, [*NODE, "--strict", "--as-version", "2.8"], {})
+    node = Process(home, [*NODE, "--as-version", "2.8"], {})
     node.wrapper = ["sh", "-c", f'ulimit -n {files_max} && exec "$@"', "sh"]
     case.stack.callback(node.kill)
     with client_of(node.start().bootstrap) as client:
