@@ -23,7 +23,6 @@ from pathlib import Path
 from . import capabilities, first_use, nodes
 from .first_use import Program
 from .strict_probe import is_strict
-from .waiting import until
 
 AWKWARD = """a b='c' "d" $HOME;--e"""
 

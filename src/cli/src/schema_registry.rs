@@ -41,7 +41,7 @@ pub(crate) struct FrontArguments {
     #[arg(long, value_name = "PATH", help_heading = "Server")]
     ready_file: Option<PathBuf>,
 
-    /// Respond as strictly as Confluent does.
+    /// Imitate how Confluent's registry inherits settings.
     ///
     /// The brokers' own --strict does not apply to this port. Variable: OTTLA_STRICT=1.
     #[arg(long, help_heading = "Server")]

@@ -43,10 +43,10 @@ pub struct Options {
     #[arg(long, value_name = "FILE", help_heading = headings::DATA)]
     pub seed: Option<PathBuf>,
 
-    /// Respond as strictly as Kafka does.
+    /// Wait as long as Kafka does, and imitate a few of its bugs.
     ///
-    /// By default, Ottla spares clients some of Kafka's errors, which can hide a bug in an application. Use this option
-    /// to test an application that will run on Kafka. Variable: OTTLA_STRICT=1.
+    /// Ottla shortens some of Kafka's waits, which can hide a bug in an application. Use this option in CI if you
+    /// deploy on Kafka. Each new classic group then takes three seconds to start. Variable: OTTLA_STRICT=1.
     #[arg(long, help_heading = headings::TESTING)]
     pub strict: bool,
 
