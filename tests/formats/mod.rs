@@ -355,20 +355,8 @@ fn start_cluster(dirs: [PathBuf; 3]) -> Vec<Broker> {
         let options = options(&dirs[id - 1], &of_cluster(id, ports));
         move || Broker::of(options)
     };
-    let starting = NODES.map(|id| {
-        let is_survivor = is_only_survivor(&dirs, id);
-        let thread = std::thread::spawn(start(id));
-        // As the manual says, a recovered controller starts first. Two empty ones would bootstrap a quorum without it.
-        if is_survivor {
-            wait_for("the recovered controller", || std::net::TcpStream::connect(("127.0.0.1", ports[id - 1])).is_ok());
-        }
-        thread
-    });
+    let starting = NODES.map(|id| std::thread::spawn(start(id)));
     starting.into_iter().map(|thread| thread.join().unwrap()).collect()
-}
-
-fn is_only_survivor(dirs: &[PathBuf; 3], id: usize) -> bool {
-    NODES.iter().all(|other| data(&dirs[other - 1], "__cluster_metadata-0").exists() == (*other == id))
 }
 
 fn stop_cluster(brokers: Vec<Broker>) {

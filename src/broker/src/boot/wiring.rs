@@ -149,6 +149,7 @@ impl Wiring<'_> {
             cluster_id: self.dirs.cluster_id.clone(),
             metadata_dir: self.dirs.metadata_dir.clone(),
             directory_id: self.dirs.metadata_directory_id,
+            has_partitions: self.dirs.dirs.iter().any(|dir| !dir.scan.logs.is_empty()),
             endpoints: endpoints.map(|(name, e)| (name.clone(), e.host.clone(), e.port)).collect(),
             images: notices,
             runtime: self.control.clone(),

@@ -58,6 +58,8 @@ pub struct QuorumStart<'a> {
     pub metadata_dir: PathBuf,
     /// The `directory.id` of `metadata_dir`.
     pub directory_id: Uuid,
+    /// Whether the node's log directories have partitions.
+    pub has_partitions: bool,
     /// This node's controller listeners: (name, host, port).
     pub endpoints: Vec<(String, String, u16)>,
     /// Where committed images go.
@@ -145,6 +147,9 @@ impl ControllerThread {
         let disk_retry = DiskRetry::default();
         let (inbox, incoming) = ControllerInbox::new(Arc::clone(&start.dialer));
         let mut core = ControllerCore::open(start.core_params(&disk_retry), start.clock.now(), start.rng)?;
+        if start.has_partitions {
+            core.node().note_partitions();
+        }
         let image = Arc::new(core.image_with_first_users());
         let listener = quorum.default_listener.clone();
         let mut transport =

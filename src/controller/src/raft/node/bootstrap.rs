@@ -5,6 +5,9 @@
 //! member, and the candidate then joins (`joining`). Both take one round trip, so a new cluster is not delayed. A voter
 //! that accepts connections but does not respond is given [`BOOTSTRAP_TIMEOUT_MS`].
 //!
+//! A node that has partitions knows that its cluster is not new. It waits for the response of every voter, without a
+//! limit, because a new quorum would make its partitions stray.
+//!
 //! A running controller with a different voter list drops these pre-votes. A waiting candidate therefore also sends a
 //! greeting request to the silent voters, to which every controller responds.
 //!
@@ -38,6 +41,8 @@ pub(super) struct BootstrapState {
     /// The last node that sent a message with the status `Member`.
     member: Option<i32>,
     next_warning_ms: Option<u64>,
+    /// Whether this node's log directories had partitions at startup.
+    has_partitions: bool,
 }
 
 impl RaftNode {
@@ -56,7 +61,14 @@ impl RaftNode {
 
     /// Notes that a node refuses connections. Call [`RaftNode::tick`] next.
     pub fn absent(&mut self, node_id: i32, now: Now) {
-        self.clear(node_id, now);
+        if !self.bootstrap.has_partitions {
+            self.clear(node_id, now);
+        }
+    }
+
+    /// Notes that this node's log directories have partitions, so some voter has had metadata.
+    pub fn note_partitions(&mut self) {
+        self.bootstrap.has_partitions = true;
     }
 
     /// Whether this empty voter would bootstrap a quorum, if the silent voters were known to be empty too.
@@ -133,14 +145,20 @@ impl RaftNode {
         if wait.is_none() {
             self.bootstrap.next_warning_ms = None;
         }
-        if now.mono_ms.saturating_sub(first_ms) >= BOOTSTRAP_TIMEOUT_MS {
+        if now.mono_ms.saturating_sub(first_ms) >= BOOTSTRAP_TIMEOUT_MS && !self.bootstrap.has_partitions {
             return false;
         }
         if self.is_warning_due(now) {
+            let advice = if self.bootstrap.has_partitions {
+                "This node has partitions, which a new cluster would not know, so it serves nothing until then. Start \
+                 those controllers, with empty directories if their disks are lost."
+            } else {
+                "If they do not respond, a new cluster is bootstrapped without them. If the cluster is not new, stop \
+                 this controller now."
+            };
             tracing::warn!(
                 "This controller has no metadata, and is waiting for controllers {awaited:?} to report whether they \
-                 have any. If they do not respond, a new cluster is bootstrapped without them. If the cluster is not \
-                 new, stop this controller now."
+                 have any. {advice}"
             );
         }
         self.bootstrap.needs_pre_vote_retry = true;

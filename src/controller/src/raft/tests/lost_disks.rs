@@ -151,6 +151,19 @@ fn empty_voters_do_not_bootstrap_while_a_member_responds_late() {
 }
 
 #[test]
+fn empty_voters_with_partitions_bootstrap_only_when_every_voter_has_reported_no_metadata() {
+    let mut quorum = Quorum::new();
+    quorum.cores[0] = None;
+    (1..3).for_each(|index| quorum.core(index).node().note_partitions());
+    quorum.run(60_000);
+    assert_eq!(quorum.leader(), None);
+    quorum.start(1);
+    quorum.core(0).node().note_partitions();
+    quorum.run(10_000);
+    assert!(quorum.leader().is_some());
+}
+
+#[test]
 fn empty_voters_do_not_bootstrap_while_a_running_controller_ignores_their_votes() {
     let mut quorum = Quorum::new();
     let is_of_first = |message: &PeerMessage| message.from == 1 || message.to == 1;
