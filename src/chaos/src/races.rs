@@ -61,10 +61,21 @@ pub enum Access<'a> {
     AllTopics,
     Topic(&'a str),
     Settings(&'a str),
-    Read { topic: &'a str, partition: i32 },
-    Write { topic: &'a str, partition: i32, batch_bytes: usize },
+    Read {
+        topic: &'a str,
+        partition: i32,
+    },
+    Write {
+        topic: &'a str,
+        partition: i32,
+        batch_bytes: usize,
+    },
     Acls,
+    /// FindCoordinator.
+    Search(Coordinator),
     Coordinator(Coordinator),
+    /// The InitProducerId of an idempotent producer.
+    ProducerIds,
     NextTransaction(&'a str),
 }
 
@@ -95,7 +106,11 @@ pub struct Races<T> {
     lifetime_ms_min: u64,
     counts: BTreeMap<Race, Count>,
     metadata: Option<(Window, Change, T)>,
+    searches: [Option<Window>; 2],
     coordinators: [Option<Window>; 2],
+    producer_ids: Option<Window>,
+    /// Kafka rejects requests only while it fetches its first block of producer ids.
+    has_producer_ids: bool,
     markers: Option<(Window, String)>,
 }
 
@@ -112,7 +127,7 @@ enum Stage {
     Loading,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 struct Window {
     stage: Stage,
     awaited_requests: u8,
@@ -129,7 +144,10 @@ impl<T> Races<T> {
             lifetime_ms_min,
             counts: BTreeMap::new(),
             metadata: None,
+            searches: [None, None],
             coordinators: [None, None],
+            producer_ids: None,
+            has_producer_ids: false,
             markers: None,
         }
     }
@@ -150,7 +168,9 @@ impl<T> Races<T> {
     }
 
     pub fn on_coordinator_created(&mut self, coordinator: Coordinator, now_ms: u64) {
-        self.coordinators[coordinator as usize] = self.draw(Race::Coordinator, now_ms);
+        let window = self.draw(Race::Coordinator, now_ms);
+        self.searches[coordinator as usize] = window.map(Window::for_one_request);
+        self.coordinators[coordinator as usize] = window;
     }
 
     pub fn on_transaction_ended(&mut self, transactional_id: &str, now_ms: u64) {
@@ -165,6 +185,23 @@ impl<T> Races<T> {
     pub fn on_access(&mut self, access: Access<'_>, arrival: Arrival) -> Option<Lost> {
         self.metadata.take_if(|(window, ..)| window.end_ms <= arrival.received_ms);
         match access {
+            Access::Search(coordinator) => {
+                let window = self.searches[coordinator as usize].as_mut()?;
+                window.hit(arrival, Race::Coordinator, None, Some(KafkaError::CoordinatorNotAvailable))
+            }
+            Access::ProducerIds => {
+                // This is not counted as a change, so that a producer in the background does not alter the other draws.
+                if !std::mem::replace(&mut self.has_producer_ids, true) {
+                    self.producer_ids =
+                        self.window(Race::Coordinator, 0, arrival.received_ms).map(Window::for_one_request);
+                }
+                self.producer_ids.as_mut()?.hit(
+                    arrival,
+                    Race::Coordinator,
+                    None,
+                    Some(KafkaError::CoordinatorLoadInProgress),
+                )
+            }
             Access::Coordinator(coordinator) => {
                 let window = self.coordinators[coordinator as usize].as_mut()?;
                 let error = match window.stage {
@@ -241,7 +278,11 @@ impl<T> Races<T> {
     }
 
     pub fn end_all(&mut self) {
-        *self = Races { counts: std::mem::take(&mut self.counts), ..Races::new(self.settings, self.lifetime_ms_min) };
+        *self = Races {
+            counts: std::mem::take(&mut self.counts),
+            has_producer_ids: self.has_producer_ids,
+            ..Races::new(self.settings, self.lifetime_ms_min)
+        };
     }
 
     /// Starts counting again, for the next test.
@@ -256,11 +297,16 @@ impl<T> Races<T> {
         count.since_startup += 1;
         count.since_reset += 1;
         let is_due = count.since_reset <= EARLY_CHANGES || count.since_reset.is_multiple_of(LATER_GAP);
-        if !is_due || !self.settings.kinds.has_race(race) {
+        let number = count.since_startup;
+        self.window(race, number, now_ms).filter(|_| is_due)
+    }
+
+    fn window(&self, race: Race, number: u64, now_ms: u64) -> Option<Window> {
+        if !self.settings.kinds.has_race(race) {
             return None;
         }
         let (seed, choices) = (u64::from(self.settings.seed), CHOICES.len() as u64);
-        let mut rng = Rng::from_seed((count.since_startup << 8) | race as u64);
+        let mut rng = Rng::from_seed((number << 8) | race as u64);
         let (stage, awaited_requests) = CHOICES[((rng.below(choices) + seed) % choices) as usize]?;
         let tail_ms = TAIL_MS_MIN + Rng::from_seed(rng.next_u64() ^ seed).below(TAIL_MS_MAX - TAIL_MS_MIN + 1);
         let end_ms = now_ms.saturating_add(lifetime_ms(race).max(self.lifetime_ms_min));
@@ -291,6 +337,11 @@ impl TopicChange {
 }
 
 impl Window {
+    /// Some clients back off for a second after each failure of a first use, so it fails only once for them.
+    fn for_one_request(self) -> Window {
+        Window { awaited_requests: 1, ..self }
+    }
+
     fn hit(&mut self, arrival: Arrival, race: Race, topic: Option<&str>, error: Option<KafkaError>) -> Option<Lost> {
         if arrival.received_ms >= self.end_ms {
             return None;

@@ -3,7 +3,7 @@
 //! `OTTLA_UPDATE=1 cargo test -p ottla-config configuration_page` (scripts/configuration-page) writes it.
 
 use super::def::{Default, DynamicMode};
-use super::layers::{SAMPLE, WITHOUT_FILE};
+use super::layers::{GROUP_WAITS, SAMPLE, WITHOUT_FILE};
 use super::*;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -107,7 +107,8 @@ fn default(def: &ConfigDef) -> String {
         Default::Text(text) => format!("`{text}`"),
     };
     if def.scope == Scope::Broker {
-        for (values, case) in [(WITHOUT_FILE, "without a file"), (SAMPLE, "on a development node")] {
+        let development = [SAMPLE, GROUP_WAITS].concat();
+        for (values, case) in [(WITHOUT_FILE, "without a file"), (&development[..], "on a development node")] {
             let own = values.iter().find(|(key, _)| *key == def.name).map(|(_, value)| format!("`{value}`"));
             if let Some(value) = own.filter(|value| *value != text) {
                 let _ = write!(text, "; {case} {value}");

@@ -49,6 +49,20 @@ pub(crate) const SAMPLE: &[(&str, &str)] = &[
 /// The values that every development node has unless they are set: see [`Settings::is_development`].
 const DEVELOPMENT: &[(&str, &str)] = &[("group.initial.rebalance.delay.ms", "0")];
 
+/// A development node's waits in consumer, share and streams groups. Each applies unless it or its minimum is set.
+pub(crate) const GROUP_WAITS: &[(&str, &str)] = &[
+    ("group.consumer.heartbeat.interval.ms", "100"),
+    ("group.consumer.min.heartbeat.interval.ms", "100"),
+    ("group.consumer.assignment.interval.ms", "0"),
+    ("group.share.heartbeat.interval.ms", "100"),
+    ("group.share.min.heartbeat.interval.ms", "100"),
+    ("group.share.assignment.interval.ms", "0"),
+    ("group.streams.heartbeat.interval.ms", "100"),
+    ("group.streams.min.heartbeat.interval.ms", "100"),
+    ("group.streams.assignment.interval.ms", "0"),
+    ("group.streams.initial.rebalance.delay.ms", "0"),
+];
+
 /// A program that chooses the roles on its user's behalf, such as `ottla cluster`, sets this variable for the node.
 pub const DEVELOPMENT_VARIABLE: &str = "OTTLA_DEVELOPMENT";
 
@@ -210,9 +224,9 @@ impl Settings {
 
     /// Whether this is a development node, which is one that nobody gave its roles.
     ///
-    /// Somebody may run a real service on such a node, so only short waits and a single node's replication factors may
-    /// depend on this.
-    pub(crate) fn is_development(&self) -> bool {
+    /// Somebody may run a real service on such a node, so only short waits, the delay of markers and a single node's
+    /// replication factors may depend on this.
+    pub fn is_development(&self) -> bool {
         self.is_declared_development || self.origin("process.roles") == &Origin::Sample
     }
 
@@ -240,9 +254,12 @@ impl Settings {
 
     pub fn with_strictness(mut self, strictness: Strictness) -> Settings {
         self.strictness = strictness;
-        let delay = "group.initial.rebalance.delay.ms";
-        if !strictness.allows(Leniency::InitialRebalanceDelay) && self.origin(delay) == &Origin::Sample {
-            self.remove(delay);
+        for (leniency, waits) in [(Leniency::InitialRebalanceDelay, DEVELOPMENT), (Leniency::GroupWaits, GROUP_WAITS)] {
+            for (key, _) in waits {
+                if !strictness.allows(leniency) && self.origin(key) == &Origin::Sample {
+                    self.remove(key);
+                }
+            }
         }
         self
     }
@@ -349,7 +366,13 @@ impl Settings {
         let count = |key| self.get(key).map_or(0, |setting| list_entries(&setting.value).len());
         let is_single = count("controller.quorum.voters") <= 1 && count("controller.quorum.bootstrap.servers") <= 1;
         let sample = if is_single && !self.has_file { SAMPLE } else { &[] };
-        for (key, value) in sample.iter().chain(DEVELOPMENT) {
+        // A short wait could be below the user's minimum. Kafka's default is what that minimum was written for.
+        let has_minimum = |key: &str| {
+            let parts = key.strip_prefix("group.").and_then(|rest| rest.split_once('.'));
+            parts.is_some_and(|(protocol, name)| self.get(&format!("group.{protocol}.min.{name}")).is_some())
+        };
+        let waits = Vec::from_iter(GROUP_WAITS.iter().filter(|(key, _)| !has_minimum(key)));
+        for (key, value) in sample.iter().chain(DEVELOPMENT).chain(waits) {
             if self.get(key).is_none() {
                 self.set(key, value, Origin::Sample);
             }

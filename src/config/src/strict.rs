@@ -56,15 +56,6 @@ leniencies! {
     /// A node's first InitProducerId request gets COORDINATOR_LOAD_IN_PROGRESS, except with `--as-version` 3.5 or
     /// older.
     FirstProducerId = "first-producer-id",
-    /// An InitProducerId request that aborts an open transaction waits for the abort.
-    ///
-    /// An InitProducerId request that aborts a transaction gets CONCURRENT_TRANSACTIONS.
-    AbortAtInit = "abort-at-init",
-    /// A transaction's markers are written at once, and the next transaction waits for them.
-    ///
-    /// For 15 ms after a commit or abort, readers get the old state, and the next transaction gets
-    /// CONCURRENT_TRANSACTIONS.
-    ImmediateMarkers = "immediate-markers",
     /// Ottla sorts some lists that Kafka returns in hash order.
     ///
     /// Topics, a group's offsets, ACLs and quotas are listed in hash order instead of sorted.
@@ -73,16 +64,12 @@ leniencies! {
     ///
     /// `group.initial.rebalance.delay.ms` defaults to 3000, even where Ottla's development default is 0.
     InitialRebalanceDelay = "initial-rebalance-delay",
-    /// A static member of a consumer or streams group may repeat its join.
+    /// A development node has short intervals for consumer, share and streams groups. Every node asks a member back
+    /// soon while its assignment is pending, and does not count an empty assignment towards the assignment interval.
     ///
-    /// A static member of a consumer or streams group that repeats its join gets UNRELEASED_INSTANCE_ID.
-    StaticRejoin = "static-rejoin",
-    /// A group's assignment or deletion is split into several batches if it exceeds `max.message.bytes`. The
-    /// assignment's epoch is written last.
-    ///
-    /// A group whose assignment or deletion exceeds `max.message.bytes` of `__consumer_offsets` gets
-    /// UNKNOWN_SERVER_ERROR.
-    SplitGroupWrites = "split-group-writes",
+    /// Consumer, share and streams groups have Kafka's intervals and delays. A pattern, a share consumer and a streams
+    /// application wait five seconds for their first assignment.
+    GroupWaits = "group-waits",
     /// A consumer group is rebalanced when a member changes to a pattern without matches.
     ///
     /// If a member with `group.protocol=consumer` changes to a pattern without matches, its partitions have no owner
@@ -93,10 +80,6 @@ leniencies! {
     /// With `group.protocol=streams` and `application.server`, an application gets UNKNOWN_SERVER_ERROR until its
     /// source topics are ready.
     EarlyStreamsEndpoint = "early-streams-endpoint",
-    /// A member of a streams group that has missed its tasks gets them again.
-    ///
-    /// A member of a streams group that misses its tasks is not sent them again.
-    ResentTasks = "resent-tasks",
     /// A fetch of recent records ends with a complete batch, even if its size limit cuts the next one.
     ///
     /// A fetch can end with a partial batch.

@@ -69,6 +69,24 @@ fn only_a_development_node_has_other_defaults_than_kafka() {
 }
 
 #[test]
+fn a_development_node_has_short_group_waits_unless_it_is_strict_or_they_are_set() {
+    for protocol in ["consumer", "share", "streams"] {
+        let waits = |config: BrokerConfig| {
+            ["heartbeat", "min.heartbeat", "assignment"]
+                .map(|it| config.values.int(&format!("group.{protocol}.{it}.interval.ms")))
+        };
+        let with = |setting: &str| waits(load(None, &[], &[&format!("group.{protocol}.{setting}")]).unwrap());
+        assert_eq!(with("session.timeout.ms=50000"), [100, 100, 0]);
+        assert_eq!(with("heartbeat.interval.ms=7000"), [7000, 100, 0]);
+        assert_eq!(with("min.heartbeat.interval.ms=1000"), [5000, 1000, 0]);
+        assert_eq!(with("min.assignment.interval.ms=500"), [100, 100, 1000]);
+        assert_eq!(waits(load(Some(COMBINED), &[], &[]).unwrap()), [5000, 5000, 1000]);
+        let strict = load(None, &[], &[]).unwrap().settings.with_strictness(strict::Strictness::strict(None));
+        assert_eq!(waits(BrokerConfig::new(strict).unwrap()), [5000, 5000, 1000]);
+    }
+}
+
+#[test]
 fn a_listener_that_is_advertised_on_loopback_stays_there_outside_the_image() {
     let bound = |host: &str, volume| {
         let advertised = format!("PLAINTEXT://{host}:19092");

@@ -105,6 +105,28 @@ fn the_parts_of_a_request_count_once() {
 }
 
 #[test]
+fn a_first_use_fails_until_the_client_backs_off() {
+    let cases = [
+        (Access::Search(Coordinator::Group), "COORDINATOR_NOT_AVAILABLE"),
+        (Access::ProducerIds, "COORDINATOR_LOAD_IN_PROGRESS"),
+    ];
+    for (access, error) in cases {
+        let responses = |seed, kinds| {
+            let mut node = node(seed, kinds);
+            node.on_coordinator_created(Coordinator::Group, 0);
+            let responses = [0, 1, TAIL_MS_MAX].map(|ms| response(&mut node, access, ms));
+            node.reset();
+            assert_eq!(response(&mut node, access, TAIL_MS_MAX), "new");
+            responses
+        };
+        let mut all = [1, 2, 3, 4, 5].map(|seed| responses(seed, "loading-coordinator"));
+        all.sort_unstable();
+        assert_eq!((&all[..4], all[4]), (&[[error, error, "new"]; 4][..], ["new"; 3]));
+        assert!((1..=5).all(|seed| responses(seed, "late-topic") == ["new"; 3]));
+    }
+}
+
+#[test]
 fn a_node_never_goes_back() {
     let ends: [fn(&mut Races<()>); 4] = [
         |node| node.on_change(change("later", TopicChange::Created), (), 0),

@@ -17,6 +17,8 @@ pub struct TransactionConfig {
     pub expiration_interval_ms: u64,
     /// `add.partitions.to.txn.retry.backoff.max.ms`: how long a request waits for the markers of the last transaction.
     pub markers_wait_ms: u64,
+    /// The time from the commit of a prepare record until its markers are sent.
+    pub markers_delay_ms: u64,
     /// The memory budget shared by all shards of the node. The last quarter is reserved for the partitions of ids that
     /// exist.
     pub memory: Arc<Memory>,
@@ -29,6 +31,7 @@ impl Default for TransactionConfig {
             id_expiration_ms: 7 * 24 * 3_600_000,
             expiration_interval_ms: 3_600_000,
             markers_wait_ms: 100,
+            markers_delay_ms: 0,
             memory: Arc::new(Memory::new(BYTES_MAX)),
         }
     }

@@ -6,8 +6,8 @@
 //!
 //! Invariants
 //! - Decisions use the state at the end of the log. A response is sent when the record that it depends on is committed.
-//! - Markers are sent when the record that decides the transaction is committed, however long that takes. Under
-//!   `--strict` they are sent a little later. Only the record is durable, so a successor sends them in either case.
+//! - Markers are sent when the record that decides the transaction is committed, however long that takes. A
+//!   development node sends them a little later. Only the record is durable, so a successor sends them in either case.
 //! - Until all its markers are written, nothing else is recorded for a transactional id.
 //!
 //! Deliberately not here: existence of topics, wire versions, two-phase commit (Kafka 4.4 does not offer it either).
@@ -35,7 +35,6 @@ use super::entries::Marker;
 use super::memory::Held;
 use super::runtime::{Cx, Replay, ReplayEnv, RequestToken, StateMachine, WriteFailure, operation_error};
 use ottla_base::errors::KafkaError;
-use ottla_config::strict::{Leniency, Strictness};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::features::TRANSACTION_VERSION;
 use ottla_metadata::notes::Note;
@@ -50,9 +49,6 @@ const ABORT_RETRY_MS: u64 = 1_000;
 const TOMBSTONES_AT_ONCE: usize = 30;
 /// The memory of a transactional id, not counting its name and its partitions.
 const ID_BYTES: usize = 320;
-/// How late markers are under `--strict`. A busy Kafka 4.4.0 usually takes about 20 ms. Java and librdkafka retry
-/// AddPartitionsToTxn after 20 ms, and so does Kafka's broker for a Produce, so their first retry succeeds.
-const STRICT_MARKERS_DELAY_MS: u64 = 15;
 
 type Id = Arc<str>;
 type TransactionCx<'a> = Cx<'a, TransactionCoordinator>;
@@ -75,8 +71,6 @@ pub struct TransactionCoordinator {
     unused_producer_ids: Vec<i64>,
     /// The number of tombstones per batch. It is halved whenever the log rejects a batch as too large.
     tombstones_at_once: usize,
-    /// The time from the commit of a prepare record until its markers are sent.
-    markers_delay_ms: u64,
 }
 
 #[derive(Debug)]
@@ -89,6 +83,8 @@ struct TransactionEntry {
     markers: Option<Box<Markers>>,
     /// The monotonic time until which the markers are delayed, or 0.
     delayed_until_ms: u64,
+    /// Whether a request has been rejected because the markers were delayed.
+    was_too_early: bool,
     _memory: Held,
 }
 
@@ -100,14 +96,9 @@ struct Parked {
     deadline_ms: u64,
 }
 
-/// The purpose of a write whose failure has a consequence.
+/// A write that expires ids, with its number of tombstones.
 #[derive(Clone, Copy, Debug)]
-pub enum Followup {
-    /// The write aborts a transaction for this InitProducerId.
-    Fence(RequestToken),
-    /// The write has this many tombstones.
-    Expiry(usize),
-}
+pub struct Tombstones(usize);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TimerKey {
@@ -133,15 +124,7 @@ impl TransactionCoordinator {
             awaiting_markers: BTreeSet::new(),
             unused_producer_ids: Vec::new(),
             tombstones_at_once: TOMBSTONES_AT_ONCE,
-            markers_delay_ms: 0,
         }
-    }
-
-    /// In strict mode, delays the markers, and rejects a client's next request for the id until they are due.
-    #[must_use]
-    pub fn with_strictness(self, strictness: Strictness) -> TransactionCoordinator {
-        let markers_delay_ms = if strictness.allows(Leniency::ImmediateMarkers) { 0 } else { STRICT_MARKERS_DELAY_MS };
-        TransactionCoordinator { markers_delay_ms, ..self }
     }
 
     /// Returns a transaction for DescribeTransactions, omitting the partitions whose marker is already written.
@@ -174,9 +157,8 @@ impl TransactionCoordinator {
         (self.ids.get(id).map(|known| &known.transaction), rules)
     }
 
-    /// Appends the record. If the log rejects it, the request `parked` gets the error.
-    fn write(&self, id: &Id, transaction: Transaction, parked: Option<RequestToken>, cx: &mut TransactionCx<'_>) {
-        cx.write(vec![TransactionRecord::new(id, transaction, self.level())], Replay::Yes, parked.map(Followup::Fence));
+    fn write(&self, id: &Id, transaction: Transaction, cx: &mut TransactionCx<'_>) {
+        cx.write(vec![TransactionRecord::new(id, transaction, self.level())], Replay::Yes, None);
     }
 
     fn operate(&mut self, token: RequestToken, asked: Parked, cx: &mut TransactionCx<'_>) {
@@ -205,12 +187,12 @@ impl TransactionCoordinator {
                         producer.epoch
                     );
                 }
-                self.write(id, next, None, cx);
+                self.write(id, next, cx);
                 cx.reply_when_committed(token, Ok(response));
             }
             Ok(Step::Fence(aborted)) => {
-                self.write(id, aborted, Some(token), cx);
-                self.await_markers(token, asked, cx);
+                self.write(id, aborted, cx);
+                cx.reply_when_committed(token, Err(KafkaError::ConcurrentTransactions));
             }
             Ok(Step::AwaitMarkers) => self.await_markers(token, asked, cx),
             Ok(Step::AwaitProducerId) => {
@@ -238,7 +220,7 @@ impl TransactionCoordinator {
     }
 
     fn await_markers(&mut self, token: RequestToken, asked: Parked, cx: &mut TransactionCx<'_>) {
-        if cx.now.mono_ms >= asked.deadline_ms || self.is_too_early(&asked, cx.now.mono_ms) {
+        if cx.now.mono_ms >= asked.deadline_ms || self.rejects_as_too_early(&asked, cx.now.mono_ms) {
             return cx.reply(token, Err(KafkaError::ConcurrentTransactions));
         }
         cx.timers.schedule(TimerKey::Parked(token), asked.deadline_ms, ());
@@ -246,15 +228,16 @@ impl TransactionCoordinator {
         self.parked.insert(token, asked);
     }
 
-    /// Whether a client's own request has arrived while the markers are delayed. A later one waits for them, so that a
-    /// retry after a backoff succeeds on a slow machine too.
-    fn is_too_early(&self, asked: &Parked, now_ms: u64) -> bool {
+    /// Whether this is the id's first request of a client that arrives while the markers are delayed. One error exposes
+    /// a client that does not retry. Later requests wait, because each error would cost a correct client its backoff.
+    fn rejects_as_too_early(&mut self, asked: &Parked, now_ms: u64) -> bool {
         // A leader asks for a write. Kafka's leaders retry by themselves when they add a partition for a Produce.
         let is_of_leader = matches!(
             asked.operation,
             Operation::AddPartitions { version: EPOCH_BUMP_VERSION.., .. } | Operation::Verify { .. }
         );
-        !is_of_leader && self.ids.get(&asked.id).is_some_and(|known| now_ms < known.delayed_until_ms)
+        let delayed = self.ids.get_mut(&asked.id).filter(|known| !is_of_leader && now_ms < known.delayed_until_ms);
+        delayed.is_some_and(|known| !std::mem::replace(&mut known.was_too_early, true))
     }
 
     /// Re-evaluates a pending request, or rejects it with `error`.
@@ -274,7 +257,7 @@ impl TransactionCoordinator {
         cx.schedule(TimerKey::Transaction(Arc::clone(id)), ABORT_RETRY_MS, ());
         let Some(aborted) = rules.fence(known) else { return cx.call(Call::NewProducerId(None)) };
         tracing::info!("Rolling back the transaction of transactionalId {id:?} due to timeout");
-        self.write(id, aborted, None, cx);
+        self.write(id, aborted, cx);
     }
 
     fn send_markers(&mut self, id: &Id, cx: &mut TransactionCx<'_>) {
@@ -319,7 +302,7 @@ impl TransactionCoordinator {
             && let TransactionState::Prepare(result) = known.state
         {
             let complete = rules.complete(known, result);
-            self.write(id, complete, None, cx);
+            self.write(id, complete, cx);
         }
     }
 
@@ -331,7 +314,7 @@ impl TransactionCoordinator {
         let unused: Vec<&Id> = self.transactions().filter(|(_, it)| is_unused(it)).map(|(id, _)| id).collect();
         for ids in unused.chunks(self.tombstones_at_once) {
             let tombstones = ids.iter().map(|id| TransactionRecord { transactional_id: Arc::clone(id), value: None });
-            cx.write(tombstones.collect(), Replay::Yes, Some(Followup::Expiry(ids.len())));
+            cx.write(tombstones.collect(), Replay::Yes, Some(Tombstones(ids.len())));
         }
         self.schedule_expiry(cx);
     }
@@ -367,7 +350,7 @@ impl StateMachine for TransactionCoordinator {
     type Response = TransactionResponse;
     type TimerKey = TimerKey;
     type TimerTask = ();
-    type Followup = Followup;
+    type Followup = Tombstones;
     type Call = Call;
 
     fn on_metadata(&mut self, image: &Arc<MetadataImage>) {
@@ -407,6 +390,7 @@ impl StateMachine for TransactionCoordinator {
         if let Some(before) = &before {
             self.uncommitted.remove(&before.offset);
         }
+        let was_too_early = before.as_ref().is_some_and(|before| before.was_too_early);
         let Some((transaction, _)) = record.value else {
             env.timers.cancel(&timer);
             return;
@@ -433,24 +417,22 @@ impl StateMachine for TransactionCoordinator {
         }
         let bytes = ID_BYTES + id.len() + transaction.partitions.len() * size_of::<TopicPartition>();
         let _memory = self.config.memory.hold(bytes);
-        self.ids.insert(id, TransactionEntry { transaction, offset, markers: None, delayed_until_ms: 0, _memory });
+        let entry =
+            TransactionEntry { transaction, offset, markers: None, delayed_until_ms: 0, was_too_early, _memory };
+        self.ids.insert(id, entry);
     }
 
-    fn on_decided(&mut self, followup: Followup, result: Result<(), WriteFailure>, cx: &mut TransactionCx<'_>) {
-        match (followup, result.map_err(WriteFailure::error)) {
-            (Followup::Fence(parked), Err(error)) => self.resume(parked, Some(operation_error(error)), cx),
-            (Followup::Expiry(count), Err(KafkaError::RecordListTooLarge | KafkaError::MessageTooLarge)) => {
-                self.expire_fewer_at_once(count, cx);
-            }
-            _ => {}
+    fn on_decided(&mut self, written: Tombstones, result: Result<(), WriteFailure>, cx: &mut TransactionCx<'_>) {
+        if let Err(KafkaError::RecordListTooLarge | KafkaError::MessageTooLarge) = result.map_err(WriteFailure::error) {
+            self.expire_fewer_at_once(written.0, cx);
         }
     }
 
     fn on_high_watermark(&mut self, high_watermark: i64, env: &mut ReplayEnv<'_, Self>) {
         self.high_watermark = high_watermark;
         while let Some(decided) = self.uncommitted.first_entry().filter(|decided| *decided.key() < high_watermark) {
-            let (id, due_ms) = (decided.remove(), env.now.mono_ms + self.markers_delay_ms);
-            if self.markers_delay_ms > 0
+            let (id, due_ms) = (decided.remove(), env.now.mono_ms + self.config.markers_delay_ms);
+            if self.config.markers_delay_ms > 0
                 && let Some(known) = self.ids.get_mut(&id)
             {
                 known.delayed_until_ms = due_ms;

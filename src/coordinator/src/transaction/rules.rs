@@ -18,7 +18,7 @@ pub(super) enum Step {
     /// Respond without changing any state.
     Respond(OperationOutcome),
     Write(Transaction, OperationOutcome),
-    /// Abort the open transaction with this record before handling the operation.
+    /// Abort the open transaction with this record, and have the client retry the operation.
     Fence(Transaction),
     /// Wait until the markers of the previous transaction are written.
     AwaitMarkers,

@@ -22,9 +22,8 @@ impl Fixture {
     }
 
     /// A coordinator whose id "a" has just ended a transaction.
-    fn after_end(strictness: Strictness, result: TransactionResult) -> Fixture {
-        let machine = TransactionCoordinator::new(TransactionConfig::default(), 0, Arc::new(MetadataImage::empty()));
-        let mut f = Fixture::of(machine.with_strictness(strictness));
+    fn after_end(markers_delay_ms: u64, result: TransactionResult) -> Fixture {
+        let mut f = Fixture::new(TransactionConfig { markers_delay_ms, ..TransactionConfig::default() });
         assert_eq!(f.ask("a", INIT), [producer_response(0, 0)]);
         assert_eq!([f.ask("a", add(0)), f.ask("a", end(result))], [[DONE], [DONE]]);
         f
@@ -74,7 +73,8 @@ impl Fixture {
 const INIT: Operation = Operation::InitProducerId { timeout_ms: 60_000, expected: None };
 const PRODUCER: Producer = Producer { id: 0, epoch: 0 };
 const DONE: TransactionResponse = Ok(OperationOutcome::Done);
-const STRICT: Strictness = Strictness::strict(None);
+const TOO_EARLY: TransactionResponse = Err(KafkaError::ConcurrentTransactions);
+const DELAY_MS: u64 = 5;
 
 fn add(version: i16) -> Operation {
     Operation::AddPartitions { producer: PRODUCER, partitions: vec![("t".into(), 0)], version }
@@ -107,40 +107,59 @@ fn a_request_waits_briefly_for_markers_and_blocks_no_other() {
 
 #[test]
 fn by_default_markers_are_not_delayed() {
-    let mut f = Fixture::after_end(Strictness::default(), TransactionResult::Commit);
+    let mut f = Fixture::after_end(0, TransactionResult::Commit);
     assert_eq!(f.state(), TransactionState::Complete(TransactionResult::Commit));
     assert_eq!(f.ask("a", add(0)), [DONE]);
 }
 
 #[test]
-fn in_strict_mode_an_immediate_request_fails_and_one_after_a_backoff_succeeds() {
+fn the_request_that_aborts_a_transaction_fails_once_the_abort_is_committed() {
+    let mut f = Fixture::new(TransactionConfig::default());
+    assert_eq!([f.ask("a", INIT), f.ask("a", add(0))], [[producer_response(0, 0)], [DONE]]);
+    f.is_replicated_at_once = false;
+    assert_eq!(f.ask("a", INIT), []);
+    f.is_replicated_at_once = true;
+    assert_eq!(f.run(|shard, now| shard.on_high_watermark(3, now)), [TOO_EARLY]);
+    assert_eq!(f.ask("a", INIT), [producer_response(0, 2)]);
+}
+
+#[test]
+fn an_immediate_request_fails_and_one_after_a_backoff_succeeds() {
     for result in [TransactionResult::Commit, TransactionResult::Abort] {
-        let mut f = Fixture::after_end(STRICT, result);
-        for ms in [0, 14] {
-            assert_eq!(f.advance(ms), []);
+        for operation in [add(0), INIT, end(result)] {
+            let mut f = Fixture::after_end(DELAY_MS, result);
+            assert_eq!(f.advance(4), []);
             assert_eq!(f.state(), TransactionState::Prepare(result));
-            for operation in [add(0), INIT, end(result)] {
-                assert_eq!(f.ask("a", operation), [Err(KafkaError::ConcurrentTransactions)]);
-            }
+            assert_eq!(f.ask("a", operation), [TOO_EARLY]);
+            assert_eq!(f.ask("b", INIT), [producer_response(1, 0)]);
+            assert!(f.shard.state().is_finishing(), "snapshots and the clock control must wait");
+            assert_eq!(f.advance(1), []);
+            assert_eq!(f.state(), TransactionState::Complete(result));
+            assert_eq!(f.ask("a", add(0)), [DONE]);
         }
-        assert_eq!(f.ask("b", INIT), [producer_response(1, 0)]);
-        assert!(f.shard.state().is_finishing(), "snapshots and the clock control must wait");
-        assert_eq!(f.advance(1), []);
-        assert_eq!(f.state(), TransactionState::Complete(result));
-        assert_eq!(f.ask("a", add(0)), [DONE]);
     }
 }
 
 #[test]
-fn in_strict_mode_a_leader_waits_for_the_markers() {
-    let mut f = Fixture::after_end(STRICT, TransactionResult::Commit);
-    assert_eq!([f.ask("a", add(EPOCH_BUMP_VERSION)), f.advance(14)].concat(), []);
+fn after_one_error_the_transactions_of_an_id_wait_for_delayed_markers() {
+    let mut f = Fixture::after_end(DELAY_MS, TransactionResult::Commit);
+    assert_eq!(f.ask("a", add(0)), [TOO_EARLY]);
+    for _ in 0..3 {
+        assert_eq!([f.ask("a", add(0)), f.advance(4)].concat(), []);
+        assert_eq!([f.advance(1), f.ask("a", end(TransactionResult::Commit))], [[DONE], [DONE]]);
+    }
+}
+
+#[test]
+fn a_leader_waits_for_delayed_markers() {
+    let mut f = Fixture::after_end(DELAY_MS, TransactionResult::Commit);
+    assert_eq!([f.ask("a", add(EPOCH_BUMP_VERSION)), f.advance(4)].concat(), []);
     assert_eq!(f.advance(1), [DONE]);
 }
 
 #[test]
-fn in_strict_mode_a_retry_waits_for_markers_that_are_overdue() {
-    let mut f = Fixture::after_end(STRICT, TransactionResult::Commit);
+fn a_retry_waits_for_markers_that_are_overdue() {
+    let mut f = Fixture::after_end(DELAY_MS, TransactionResult::Commit);
     f.now = f.now.plus_ms(20);
     assert_eq!(f.state(), TransactionState::Prepare(TransactionResult::Commit));
     assert_eq!(f.ask("a", add(0)), [DONE]);
@@ -148,13 +167,13 @@ fn in_strict_mode_a_retry_waits_for_markers_that_are_overdue() {
 
 #[test]
 fn a_successor_completes_a_transaction_whose_markers_were_delayed() {
-    let before = Fixture::after_end(STRICT, TransactionResult::Commit);
+    let before = Fixture::after_end(DELAY_MS, TransactionResult::Commit);
     let prepared = TransactionRecord::new(&"a".into(), before.shard.state().describe("a").unwrap(), 0);
-    let machine = TransactionCoordinator::new(TransactionConfig::default(), 1, Arc::new(MetadataImage::empty()));
-    let mut f = Fixture::of(machine.with_strictness(STRICT));
+    let config = TransactionConfig { markers_delay_ms: DELAY_MS, ..TransactionConfig::default() };
+    let mut f = Fixture::of(TransactionCoordinator::new(config, 1, Arc::new(MetadataImage::empty())));
     f.shard.replay(0, crate::runtime::NO_PRODUCER_ID, prepared, f.now);
     f.run(|shard, now| shard.on_loaded(1, now));
-    f.advance(15);
+    f.advance(5);
     assert_eq!(f.state(), TransactionState::Complete(TransactionResult::Commit));
 }
 

@@ -5,7 +5,6 @@
 //!   versions show as state Dead.
 
 use super::{OPERATIONS_NOT_ASKED, RESPONSE_TOO_LARGE, RequestContext, ResponseBudget, text, typed_api};
-use crate::testing::intercept;
 use ottla_base::errors::KafkaError;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
@@ -29,7 +28,6 @@ async fn handle(context: RequestContext, request: DescribeGroupsRequest) -> Desc
         }
         let described = async {
             context.authorize(Operation::Describe, Resource::Group(id))?;
-            intercept::check_group_coordinator(&context)?;
             context.node().groups.describe(id, version).await
         };
         match described.await {

@@ -2,16 +2,16 @@
 //!
 //! Behaviour
 //! - Group keys: the leader of the group's partition of `__consumer_offsets`, which is made on first use; the response
-//!   waits for it (Kafka returns COORDINATOR_NOT_AVAILABLE and lets the client retry, which takes longer).
+//!   waits for it (Kafka returns COORDINATOR_NOT_AVAILABLE and lets the client retry, which takes longer,
+//!   and so does the race `loading-coordinator`).
 //! - Transactional ids: the same with `__transaction_state`.
 //! - Share partitions (`group:topic id:partition`): the same with `__share_group_state`.
 //! - COORDINATOR_NOT_AVAILABLE if this node may have missed the election of another coordinator.
-//! - Under `--strict`, the request that creates one of these topics gets Kafka's error.
 //! Versions
 //! - 1: key type, error text. 4: several keys. 6: share coordinators.
 
 use super::{RequestContext, text, typed_api, with_default_message};
-use crate::testing::intercept::View;
+use crate::testing::intercept;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use ottla_coordinator::share_state::SharePartitionKey;
@@ -35,12 +35,11 @@ const NOWHERE: Found = Found { id: -1, host: String::new(), port: -1 };
 
 async fn handle(context: RequestContext, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
     let version = context.version();
-    let mut view = View::of(&context);
     let mut response = FindCoordinatorResponse::default();
     if version >= 4 {
         for key in &request.coordinator_keys {
             let allowed = authorize(&context, request.key_type, key);
-            let (error, found) = find(&context, &mut view, request.key_type, key, allowed).await;
+            let (error, found) = find(&context, request.key_type, key, allowed).await;
             let mut coordinator = Coordinator::default().with_key(text(key.to_string())).with_error_code(error.code());
             // Kafka throws at a kind that it does not know, and only then gives a text.
             let is_known =
@@ -55,7 +54,7 @@ async fn handle(context: RequestContext, request: FindCoordinatorRequest) -> Fin
     }
     let key_type = if version >= 1 { request.key_type } else { GROUP };
     let allowed = authorize(&context, key_type, &request.key);
-    let (error, found) = find(&context, &mut view, key_type, &request.key, allowed).await;
+    let (error, found) = find(&context, key_type, &request.key, allowed).await;
     response.error_code = error.code();
     if version >= 1 {
         response.error_message = Some(text(error_text(error)));
@@ -83,7 +82,6 @@ fn error_text(error: KafkaError) -> String {
 
 async fn find(
     context: &RequestContext,
-    view: &mut View<'_>,
     key_type: i8,
     key: &str,
     allowed: Result<(), KafkaError>,
@@ -97,11 +95,17 @@ async fn find(
         _ => return (KafkaError::InvalidRequest, NOWHERE),
     };
     let node = context.node();
-    if !view.ensure_internal_topic(topic).await {
+    if node.ensure_internal_topic(topic).await.is_err() {
         node.too_few_brokers(topic).into_iter().for_each(|cause| context.explain(cause));
         return (KafkaError::CoordinatorNotAvailable, NOWHERE);
     }
-    let image = view.image();
+    let resource = if key_type == GROUP { Resource::Group(key) } else { Resource::TransactionalId(key) };
+    if key_type != SHARE
+        && let Err(error) = intercept::before_coordinator_found(context, resource)
+    {
+        return (error, NOWHERE);
+    }
+    let image = &node.metadata.image_full();
     let redirects = node.sends_clients_on();
     let leader = match share_key {
         Some(key) => node.share_coordinators.find(&key.to_string(), image, redirects).await,

@@ -2,14 +2,12 @@
 //!
 //! Behaviour
 //! - Without a transactional id: a fresh producer id with epoch 0, from a block that the controller handed to this node.
-//! - With a transactional id: the next epoch of its producer. An open transaction is aborted first; the response waits
-//!   for that for a moment (Kafka returns CONCURRENT_TRANSACTIONS at once).
-//! - Under `--strict`, that abort and the node's first need for a producer id get Kafka's retriable errors.
+//! - With a transactional id: the next epoch of its producer. An open transaction is aborted first, and the
+//!   request gets CONCURRENT_TRANSACTIONS. Its retry waits for the markers for a moment.
 //! Versions
 //! - 3: the producer's present id and epoch. 4: PRODUCER_FENCED.
 
 use super::{RequestContext, producer_code, typed_api};
-use crate::testing::intercept;
 use crate::testing::state::faults::FaultTarget;
 use ottla_base::errors::KafkaError;
 use ottla_config::keys;
@@ -44,11 +42,12 @@ async fn init(context: &RequestContext, request: &InitProducerIdRequest) -> Resu
         (id, epoch) => Some(Producer { id, epoch }),
     };
     let timeout_ms = request.transaction_timeout_ms;
-    let id = request.transactional_id.as_ref().map(|id| id.as_str());
-    if let Some(id) = id {
-        check_transactional(context, id, timeout_ms).await?;
-    }
-    match intercept::init_producer(context, id.zip(Some(Operation::InitProducerId { timeout_ms, expected }))).await? {
+    let transactions = &context.node().transactions;
+    let Some(id) = &request.transactional_id else {
+        return Ok(Producer { id: transactions.new_producer_id().await?, epoch: 0 });
+    };
+    check_transactional(context, id, timeout_ms).await?;
+    match transactions.request(id, Operation::InitProducerId { timeout_ms, expected }).await? {
         OperationOutcome::Producer(producer) => Ok(producer),
         OperationOutcome::Done | OperationOutcome::Verified(_) => Err(KafkaError::UnknownServerError),
     }

@@ -130,8 +130,7 @@ async fn fetch(
     let groups = &context.node().groups;
     let group_id = asked.group_id.clone();
     let is_for_all = asked.topics.is_none();
-    let allowed = context.authorize(Operation::Describe, Resource::Group(&group_id));
-    if let Err(error) = allowed.and_then(|()| intercept::check_group_coordinator(context)) {
+    if let Err(error) = context.authorize(Operation::Describe, Resource::Group(&group_id)) {
         return api::OffsetFetchResponse { group_id, error, topics: Vec::new() };
     }
     let authorize = |name: &str| context.authorize(Operation::Describe, Resource::Topic(name));

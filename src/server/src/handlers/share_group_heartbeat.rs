@@ -19,7 +19,10 @@ use ottla_net::time;
 use ottla_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
 use ottla_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use std::sync::Arc;
+use std::time::Duration;
 
+/// The least time from a failed initialization to its retry, so that short heartbeats do not flood the log.
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// Ends the warning about a failed initialization.
 const RETRIED: &str = "Its members do not get these partitions until a later heartbeat has retried that. If this repeats, \
                        check that __share_group_state has leaders.";
@@ -92,17 +95,19 @@ async fn ask(context: &RequestContext, request: &ShareGroupHeartbeatRequest) -> 
 async fn initialize(node: Arc<Node>, group_id: String, state_epoch: i32, starts: Vec<Start>) {
     // The attempt must end before the next one starts, or it could reset a partition that is being consumed by then.
     let timeout = node.groups.initialize_retry_interval();
-    let Ok(failure) = time::timeout(timeout, begin_states(&node, &group_id, state_epoch, &starts)).await else {
+    let attempt = async {
+        let failure = begin_states(&node, &group_id, state_epoch, &starts).await;
+        if let Some(ApiError { error, .. }) = &failure {
+            tracing::warn!("Cannot initialize the partitions of share group {group_id}: {error}. {RETRIED}");
+            time::sleep(RETRY_BACKOFF).await;
+        }
+        failure
+    };
+    let Ok(failure) = time::timeout(timeout, attempt).await else {
         tracing::warn!("Cannot initialize the partitions of share group {group_id} in time. {RETRIED}");
         return;
     };
-    let result = match failure {
-        None => Operation::Initialized,
-        Some(ApiError { error, .. }) => {
-            tracing::warn!("Cannot initialize the partitions of share group {group_id}: {error}. {RETRIED}");
-            Operation::NotInitialized
-        }
-    };
+    let result = if failure.is_none() { Operation::Initialized } else { Operation::NotInitialized };
     if let Err(ApiError { error, .. }) = share_groups::ask(&node, &group_id, result(Start::partitions(&starts))).await {
         tracing::info!("Share group {group_id} has not recorded which states it has: {error}");
     }

@@ -51,7 +51,7 @@ async fn handle(context: RequestContext, request: StreamsGroupHeartbeatRequest) 
             if let Some(status) =
                 heartbeat_result.status.iter_mut().find(|it| it.code == StatusCode::MissingInternalTopics)
             {
-                let pause = 2 * Duration::from_millis(heartbeat_result.heartbeat_interval_ms.unsigned_abs().into());
+                let pause = Duration::from_millis(heartbeat_result.creation_backoff_ms);
                 status.detail.extend(begin_to_create(context.clone(), topics, pause));
             }
             let steps =

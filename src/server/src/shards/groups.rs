@@ -12,8 +12,8 @@ use super::runtime::{Host, Kind, LogUse, Shards};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_base::rng::Rng;
-use ottla_config::strict::Strictness;
-use ottla_config::{BrokerConfig, group, keys};
+use ottla_config::strict::{Leniency, Strictness};
+use ottla_config::{BrokerConfig, Origin, group, keys};
 use ottla_coordinator::group::api::{
     DeletedTopic, DescribedGroup, ListedGroup, OffsetFetchRequest, OffsetFetchResponse,
 };
@@ -40,6 +40,8 @@ pub type GroupCoordinators = Shards<GroupKind>;
 
 /// The maximum number of groups that wait for their patterns to be matched. Further groups have to retry.
 const MATCHINGS_MAX: usize = 1024;
+/// A development node matches a group's patterns again at the first heartbeat after a topic has been created.
+const DEVELOPMENT_REGEX_REFRESH_MS_MIN: i64 = 50;
 
 #[derive(Debug)]
 pub struct GroupKind {
@@ -283,6 +285,7 @@ fn membership_config(config: &BrokerConfig, kind: GroupType) -> MembershipConfig
         heartbeat_interval: bounded("heartbeat.interval.ms"),
         assignment_interval: bounded("assignment.interval.ms"),
         max_size: usize::try_from(number("max.size")).unwrap_or(0),
+        shortens_waits: config.strictness().allows(Leniency::GroupWaits),
     }
 }
 
@@ -291,6 +294,8 @@ fn streams_config(config: &BrokerConfig) -> StreamsConfig {
     let bounded = |default, min, max| Bounded { default: values.of(default), min, max };
     StreamsConfig {
         membership: membership_config(config, GroupType::Streams),
+        has_development_heartbeats: config.settings.origin(keys::GROUP_STREAMS_HEARTBEAT_INTERVAL_MS.name)
+            == &Origin::Sample,
         standbys: bounded(
             keys::GROUP_STREAMS_NUM_STANDBY_REPLICAS,
             0,
@@ -317,5 +322,11 @@ fn consumer_config(config: &BrokerConfig) -> ConsumerConfig {
         upgrades: allows("upgrade"),
         downgrades: allows("downgrade"),
         regex_refresh_interval_ms: values.of(keys::GROUP_CONSUMER_REGEX_REFRESH_INTERVAL_MS).into(),
+        regex_refresh_interval_ms_min: match config.settings.is_development()
+            && config.strictness().allows(Leniency::GroupWaits)
+        {
+            true => DEVELOPMENT_REGEX_REFRESH_MS_MIN,
+            false => ConsumerConfig::default().regex_refresh_interval_ms_min,
+        },
     }
 }

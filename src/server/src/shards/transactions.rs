@@ -6,7 +6,7 @@
 //! 2. TxnOffsetCommit does the same for the group's partition. Its offsets wait beside the committed ones.
 //! 3. At EndTxn the coordinator records its decision, and responds when that is replicated.
 //! 4. `markers` takes a marker to each leader, and the coordinator repeats what fails. The group coordinator appends
-//!    the markers of its own partitions. Under `--strict` the coordinator delays this step.
+//!    the markers of its own partitions. On a development node the coordinator delays this step.
 //! 5. The coordinator records that the transaction is complete, and decides the requests that have waited for this.
 
 use super::brokers::Brokers;
@@ -19,7 +19,6 @@ use ottla_base::errors::KafkaError;
 use ottla_base::ids::TRANSACTION_STATE_TOPIC;
 use ottla_base::rng::Rng;
 use ottla_client::{StrBytes, text};
-use ottla_config::strict::Strictness;
 use ottla_config::{BrokerConfig, keys};
 use ottla_coordinator::runtime::STEPS_LARGE;
 use ottla_coordinator::transaction::api::{Call, Operation, TopicPartition, TransactionRequest, TransactionResponse};
@@ -32,6 +31,10 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
+
+/// How late a development node sends markers, so that a test misses a commit that it reads at once, as on Kafka. An idle
+/// Kafka 4.4.0 takes 2 to 7 ms. A longer delay would fail programs that start a new reader after the commit.
+const DEVELOPMENT_MARKERS_DELAY_MS: u64 = 5;
 
 #[derive(Debug)]
 pub struct Transactions {
@@ -57,7 +60,6 @@ pub struct Transactions {
 #[derive(Debug)]
 pub struct TransactionKind {
     config: TransactionConfig,
-    strictness: Strictness,
     owner: Weak<Transactions>,
 }
 
@@ -68,7 +70,6 @@ impl Kind for TransactionKind {
 
     fn machine(&self, leader_epoch: i32, image: &Arc<MetadataImage>) -> TransactionCoordinator {
         TransactionCoordinator::new(self.config.clone(), leader_epoch, Arc::clone(image))
-            .with_strictness(self.strictness)
     }
 
     fn call(&self, index: i32, call: Call) {
@@ -107,6 +108,7 @@ impl Transactions {
             id_expiration_ms: number(keys::TRANSACTIONAL_ID_EXPIRATION_MS).into(),
             expiration_interval_ms: ms(keys::TRANSACTION_REMOVE_EXPIRED_TRANSACTION_CLEANUP_INTERVAL_MS),
             markers_wait_ms,
+            markers_delay_ms: if config.settings.is_development() { DEVELOPMENT_MARKERS_DELAY_MS } else { 0 },
             ..TransactionConfig::default()
         };
         let log = LogUse {
@@ -115,7 +117,6 @@ impl Transactions {
             load_buffer_bytes: number(keys::TRANSACTION_STATE_LOG_LOAD_BUFFER_SIZE),
         };
         let backoff_ms = ms(keys::ADD_PARTITIONS_TO_TXN_RETRY_BACKOFF_MS);
-        let strictness = config.strictness();
         Arc::new_cyclic(|owner| Transactions {
             node_id,
             replicas,
@@ -127,12 +128,7 @@ impl Transactions {
             add_backoff: (Duration::from_millis(backoff_ms), Duration::from_millis(markers_wait_ms)),
             controller,
             producer_ids: ProducerIds::new(node_id),
-            shards: Shards::of(
-                TransactionKind { config: settings, strictness, owner: Weak::clone(owner) },
-                host,
-                log,
-                rng,
-            ),
+            shards: Shards::of(TransactionKind { config: settings, owner: Weak::clone(owner) }, host, log, rng),
         })
     }
 
@@ -152,7 +148,7 @@ impl Transactions {
     }
 
     /// Submits an operation without awaiting it. With `waits_for_markers` it waits for the markers of the last
-    /// transaction, except while strict mode delays them.
+    /// transaction, except once for each id while a development node delays them.
     pub(crate) async fn submit(
         &self,
         id: &str,

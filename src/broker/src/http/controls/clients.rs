@@ -41,7 +41,7 @@ pub(crate) async fn fence(nodes: &mut Nodes, body: Value) -> HttpResult {
     nodes.one(coordinator.unwrap_or(nodes.node.id), Step::Fence { transactional_id }).await.map(|_| json!({}))
 }
 
-/// Works like `Admin.fenceProducers`: the coordinator responds once the markers of an open transaction are written.
+/// Works like `Admin.fenceProducers`: returns once the markers of an open transaction are written.
 pub(crate) async fn fence_locally(node: &Node, id: &str) -> HttpResult<()> {
     let failed = |error| match error {
         KafkaError::TransactionalIdNotFound | KafkaError::InvalidRequest => {

@@ -15,6 +15,8 @@ pub struct ConsumerConfig {
     pub upgrades: bool,
     pub downgrades: bool,
     pub regex_refresh_interval_ms: i64,
+    /// The least time between two resolutions of a group's regular expressions (a constant in Kafka).
+    pub regex_refresh_interval_ms_min: i64,
 }
 
 impl Default for ConsumerConfig {
@@ -25,6 +27,7 @@ impl Default for ConsumerConfig {
             upgrades: true,
             downgrades: true,
             regex_refresh_interval_ms: 600_000,
+            regex_refresh_interval_ms_min: 10_000,
         }
     }
 }

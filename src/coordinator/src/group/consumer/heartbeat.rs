@@ -84,7 +84,9 @@ impl ConsumerResult<'_> {
         self.update_target_assignment();
         self.reconcile(id, update, owned);
         let regexes_to_resolve = self.regexes_to_resolve();
-        let current = self.group.members.get(id.as_str()).map_or(&member.current, |member| &member.current);
+        let updated = self.group.members.get(id.as_str()).unwrap_or(&member);
+        let current = &updated.current;
+        let awaits_regex = updated.regex().is_some_and(|regex| !self.group.kind.resolved.contains_key(regex));
         // A client sends all fields when it may have missed a response.
         let is_full_request = request.rebalance_timeout_ms != -1
             && (request.topic_names.is_some() || request.topic_regex.is_some())
@@ -92,11 +94,7 @@ impl ConsumerResult<'_> {
         Ok(HeartbeatResult {
             member_id: id.clone(),
             member_epoch: current.epoch,
-            heartbeat_interval_ms: self
-                .config
-                .consumer
-                .membership
-                .heartbeat_interval_ms(&self.topics.image, &self.group.id),
+            heartbeat_interval_ms: self.heartbeat_interval_ms(id, awaits_regex),
             assignment: (is_full_request || current.assigned != member.current.assigned)
                 .then(|| current.assigned.list()),
             regexes_to_resolve,

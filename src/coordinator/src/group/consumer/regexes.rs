@@ -9,8 +9,8 @@ use super::records::ConsumerChange;
 use crate::group::modern::{Change, Env, Existing, sorted_names};
 use ottla_config::strict::Leniency;
 
-/// The least time between two resolutions for a group, as in Kafka. A resolution that takes longer counts as lost.
-const REFRESH_INTERVAL_MS_MIN: u32 = 10_000;
+/// A resolution that takes longer counts as lost.
+const RESOLUTION_MS_MAX: u64 = 10_000;
 
 impl ConsumerResult<'_> {
     /// All regular expressions of the group if it is time to resolve them, else none.
@@ -25,12 +25,12 @@ impl ConsumerResult<'_> {
             let is_stale = group.kind.regexes.len() != group.kind.resolved.len()
                 || last.version < self.topics.names_changed_at
                 || age_ms > self.config.consumer.regex_refresh_interval_ms;
-            is_stale && !(0..=REFRESH_INTERVAL_MS_MIN.into()).contains(&age_ms)
+            is_stale && !(0..=self.config.consumer.regex_refresh_interval_ms_min).contains(&age_ms)
         });
         if !is_due {
             return Vec::new();
         }
-        group.transient.kind.resolving_until_ms = self.now.mono_ms + u64::from(REFRESH_INTERVAL_MS_MIN);
+        group.transient.kind.resolving_until_ms = self.now.mono_ms + RESOLUTION_MS_MAX;
         group.kind.regexes.iter().map(|(regex, _)| regex.to_string()).collect()
     }
 }

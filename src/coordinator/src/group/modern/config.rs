@@ -44,6 +44,9 @@ pub struct MembershipConfig {
     pub heartbeat_interval: Bounded,
     pub assignment_interval: Bounded,
     pub max_size: usize,
+    /// Whether a member is asked back soon while its assignment is pending, and an empty assignment starts no
+    /// assignment interval. Kafka does neither.
+    pub shortens_waits: bool,
 }
 
 impl MembershipConfig {
@@ -55,6 +58,7 @@ impl MembershipConfig {
             heartbeat_interval: Bounded { default: 5_000, min: 5_000, max: 15_000 },
             assignment_interval: Bounded { default: 1_000, min: 0, max: 15_000 },
             max_size: i32::MAX as usize,
+            shortens_waits: true,
         }
     }
 

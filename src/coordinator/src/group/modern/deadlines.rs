@@ -60,6 +60,7 @@ impl<K: GroupKind> ModernGroup<K> {
             Change::CurrentAssignment(id, _) => Some((Arc::clone(id), Deadline::Revocation)),
             _ => None,
         };
+        self.note_change(&change, deadlines.now);
         K::on_replay(&mut self, &change, deadlines.now);
         self.apply(change, &deadlines.config.memory);
         match touched {

@@ -46,6 +46,8 @@ pub(crate) struct Transient<T> {
     pub assignment_ended_ms: i64,
     /// The epoch of a target assignment that stays until every member has reached it.
     pub held_epoch: Option<i32>,
+    /// The monotonic time at which the members or the group epoch last changed.
+    pub changed_ms: u64,
     pub kind: T,
 }
 
@@ -197,7 +199,7 @@ impl<K: GroupKind> ModernGroup<K> {
         self.transient.hashed_at == Some(topics.image.last_change_offset())
     }
 
-    /// Whether the target assignment is of an earlier epoch, and the assignment interval has passed.
+    /// Whether the target assignment is of an earlier epoch, and need not wait for the assignment interval.
     pub(crate) fn needs_target_assignment(&self, config: &GroupConfig, topics: &Topics, now: Now) -> bool {
         // Measure the interval from the end of the computation. Otherwise computations that take longer than the
         // interval would run back to back.
@@ -207,9 +209,13 @@ impl<K: GroupKind> ModernGroup<K> {
         let age_ms = now.wall_ms.saturating_sub(since_ms);
         // A static member that has left temporarily has a negative epoch and cannot catch up, so do not wait for it.
         let is_behind = |member: &Arc<Member<K>>| (0..self.assignment_epoch).contains(&member.current.epoch);
+        let membership = K::membership(config);
+        // An assignment that gave out nothing has cost little, and has moved no partition.
+        let was_free = || !was_long && self.target_assignment.values().all(|target| target.is_empty());
         self.assignment_epoch < self.epoch
             && !(self.transient.held_epoch == Some(self.assignment_epoch) && self.members.values().any(is_behind))
-            && !(0..K::membership(config).assignment_interval_ms(&topics.image, &self.id).into()).contains(&age_ms)
+            && (!(0..membership.assignment_interval_ms(&topics.image, &self.id).into()).contains(&age_ms)
+                || membership.shortens_waits && was_free())
     }
 
     /// Stores the start and end time of the operation that computed the last target assignment.

@@ -3,8 +3,8 @@
 //! A kind implements [`GroupKind`], and keeps its records, its assignor and its `CurrentAssignmentBuilder`.
 //!
 //! Modules in reading order: `kind`, `group` and `member` (the state), `result` (the steps of an operation),
-//! `invariants`, `deadlines` (timers and replay), `offsets`; then `config`, `counts`, `described`, `partitions` and
-//! `topics`.
+//! `pending` (when a member comes back), `invariants`, `deadlines` (timers and replay), `offsets`; then `config`,
+//! `counts`, `described`, `partitions` and `topics`.
 //!
 //! Invariants
 //! - What is recorded of a group changes only by replay. An operation works on a copy, which is cheap.
@@ -22,6 +22,7 @@ mod kind;
 mod member;
 mod offsets;
 mod partitions;
+mod pending;
 mod result;
 mod topics;
 

@@ -15,7 +15,7 @@ use crate::memory::Held;
 use crate::runtime::Replay;
 use ottla_base::clock::Now;
 use ottla_base::errors::{ApiError, KafkaError};
-use ottla_config::strict::{Leniency, Strictness};
+use ottla_config::strict::Strictness;
 use ottla_record::generated::group::CoordinatorRecordValue as Value;
 use std::sync::Arc;
 
@@ -128,6 +128,7 @@ impl<'a, K: GroupKind> CoordinatorResult<'a, K> {
     /// Adds a record, and applies it to the copy of the group.
     pub(crate) fn record(&mut self, change: Change<K>) {
         self.records.push(self.group.record_of(&change));
+        self.group.note_change(&change, self.now);
         self.group.apply(change, &self.config.memory);
     }
 
@@ -173,9 +174,8 @@ impl<'a, K: GroupKind> CoordinatorResult<'a, K> {
         };
         // After a lost response or a fenced epoch, the owner of an instance id joins again as a dynamic member does.
         // Kafka rejects it.
-        let may_repeat = self.strictness.allows(Leniency::StaticRejoin);
         let old = self.group.static_member(instance_id);
-        let old = old.filter(|old| !(may_repeat && is_unreleased(old) && *old.id == *member_id));
+        let old = old.filter(|old| !(is_unreleased(old) && *old.id == *member_id));
         let joined = match instance_id.zip(old.cloned()) {
             Some((instance_id, old)) if is_unreleased(&old) => {
                 let text = format!(
@@ -360,8 +360,7 @@ impl<'a, K: GroupKind> CoordinatorResult<'a, K> {
         if has_assigned {
             *env.last_assigned = Some(Arc::clone(&group.id));
         }
-        let mut points =
-            if env.strictness.allows(Leniency::SplitGroupWrites) { split_points(&records) } else { Vec::new() };
+        let mut points = split_points(&records);
         match existing {
             Existing::Own(existing) => {
                 // The hash may reflect records that the log will reject, so force it to be recomputed. Current

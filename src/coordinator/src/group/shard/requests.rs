@@ -16,7 +16,6 @@ use crate::group::{AppendCompletion, GroupCx, consumer, share, streams};
 use crate::memory::Held;
 use crate::runtime::{Replay, RequestToken};
 use ottla_base::errors::KafkaError;
-use ottla_config::strict::Leniency;
 use ottla_record::generated::group::CoordinatorRecordKey;
 
 impl GroupCoordinator {
@@ -81,8 +80,7 @@ impl GroupCoordinator {
                 // The write may be split at any offset tombstone: after a partial write the group still exists, so the
                 // deletion can be retried.
                 let is_offset = |at: &usize| matches!(records[*at].key, CoordinatorRecordKey::OffsetCommit(_));
-                let may_split = self.strictness.allows(Leniency::SplitGroupWrites);
-                let split_points = (1..records.len()).filter(|at| may_split && is_offset(at)).collect();
+                let split_points = (1..records.len()).filter(is_offset).collect();
                 cx.write_entries(Entries::Divisible(records, split_points), Replay::Yes, None);
                 cx.reply_when_committed(token, GroupResponse::DeleteGroups(results));
             }

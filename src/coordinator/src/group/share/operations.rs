@@ -92,7 +92,6 @@ impl ShareResult<'_> {
 
     fn heartbeat(&mut self, request: &Heartbeat) -> Result<HeartbeatResult, ApiError> {
         let member_id = request.member_id.clone();
-        let config = &self.config.share.membership;
         if request.member_epoch == LEAVE_GROUP_MEMBER_EPOCH {
             self.leave(&member_id, None, LEAVE_GROUP_MEMBER_EPOCH, "it has left the share group")?;
             return Ok(HeartbeatResult {
@@ -124,7 +123,7 @@ impl ShareResult<'_> {
         Ok(HeartbeatResult {
             member_id,
             member_epoch: current.epoch,
-            heartbeat_interval_ms: config.heartbeat_interval_ms(&self.topics.image, &self.group.id),
+            heartbeat_interval_ms: self.heartbeat_interval_ms(&before.id, !self.group.states().initializing.is_empty()),
             assignment: sends_assignment.then(|| current.assigned.list()),
             to_initialize,
             state_epoch: self.group.epoch,

@@ -102,6 +102,8 @@ pub struct HeartbeatResult {
     pub endpoints: Option<Vec<Arc<EndpointToPartitions>>>,
     /// The internal topics to create, provided that this member is authorized to create them.
     pub to_create: Vec<CreatableTopic>,
+    /// How long a failed creation is reported before it is retried.
+    pub creation_backoff_ms: u64,
 }
 
 /// An endpoint, and the partitions whose state can be queried there.

@@ -7,11 +7,15 @@ use ottla_record::generated::group::LastAssignmentConfig;
 
 const STANDBYS: &str = "num.standby.replicas";
 const TAGS: &str = "rack.aware.assignment.tags";
+/// Keeps short heartbeats from flooding the controller with a creation that fails.
+const CREATION_BACKOFF_MS_MIN: u64 = 1_000;
 
 /// The broker's settings for streams groups. Times are milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamsConfig {
     pub membership: MembershipConfig,
+    /// Whether the default heartbeat interval is that of a development node, which no user has chosen.
+    pub has_development_heartbeats: bool,
     /// The number of standby replicas of each task that has state.
     pub standbys: Bounded,
     /// The wait before the first tasks are assigned in a group that was empty.
@@ -28,6 +32,7 @@ impl Default for StreamsConfig {
     fn default() -> Self {
         StreamsConfig {
             membership: MembershipConfig::new(GroupType::Streams),
+            has_development_heartbeats: false,
             standbys: Bounded { default: 0, min: 0, max: 2 },
             initial_delay: Bounded { default: 3_000, min: 0, max: i32::MAX },
             task_offset_interval: Bounded { default: 60_000, min: 15_000, max: i32::MAX },
@@ -40,6 +45,23 @@ impl Default for StreamsConfig {
 impl StreamsConfig {
     pub(super) fn initial_delay_ms(&self, image: &MetadataImage, group_id: &str) -> i32 {
         self.initial_delay.of_group(image, group_id, "streams.initial.rebalance.delay.ms")
+    }
+
+    /// Returns the heartbeat interval while source topics are missing. Kafka Streams fails if that lasts for two
+    /// intervals (KAFKA-19521), so a short one would fail a test that creates its topics after starting the application.
+    pub(super) fn missing_source_interval_ms(&self, image: &MetadataImage, group_id: &str) -> i32 {
+        let mut membership = self.membership.clone();
+        if self.has_development_heartbeats {
+            let kafkas_ms = MembershipConfig::new(GroupType::Streams).heartbeat_interval.default;
+            membership.heartbeat_interval.default = kafkas_ms.min(membership.session_timeout_ms(image, group_id) / 2);
+        }
+        membership.heartbeat_interval_ms(image, group_id)
+    }
+
+    /// Returns two heartbeat intervals, so that each member learns of the failure.
+    pub(super) fn creation_backoff_ms(&self, image: &MetadataImage, group_id: &str) -> u64 {
+        let interval_ms = self.membership.heartbeat_interval_ms(image, group_id).unsigned_abs();
+        (2 * u64::from(interval_ms)).max(CREATION_BACKOFF_MS_MIN)
     }
 
     pub(super) fn task_offset_interval_ms(&self, image: &MetadataImage, group_id: &str) -> i32 {

@@ -140,8 +140,7 @@ impl StreamsResult<'_> {
         }
         // Resend the tasks if the member reports different ones. Kafka sends them only once, so there a member that
         // misses the response never runs them.
-        let is_behind = self.strictness.allows(Leniency::ResentTasks)
-            && owned.is_some_and(|owned| !after.current.assigned.are_those_of(&owned));
+        let is_behind = owned.is_some_and(|owned| !after.current.assigned.are_those_of(&owned));
         let endpoints = (transient.endpoint_epoch != request.endpoint_epoch).then(|| {
             let mut known = std::mem::take(&mut self.group.transient.kind.endpoints);
             let all = known.all(&self.group, &after, hash, &|topic| self.partition_count(topic), &self.config.memory);
@@ -157,10 +156,14 @@ impl StreamsResult<'_> {
         }
         let group = &self.group;
         let partition_count = &|topic: &str| self.partition_count(topic);
+        let heartbeat_interval_ms = match configured.fault.as_ref().map(|fault| fault.code) {
+            Some(StatusCode::MissingSourceTopics) => config.missing_source_interval_ms(image, &group.id),
+            fault => self.heartbeat_interval_ms(id, is_delayed || fault == Some(StatusCode::MissingInternalTopics)),
+        };
         Ok(HeartbeatResult {
             member_id: request.member_id,
             member_epoch: after.current.epoch,
-            heartbeat_interval_ms: config.membership.heartbeat_interval_ms(image, &group.id),
+            heartbeat_interval_ms,
             task_offset_interval_ms: config.task_offset_interval_ms(image, &group.id),
             acceptable_recovery_lag: config.acceptable_recovery_lag(image, &group.id),
             status: self.status(&after, &configured, is_delayed, sender.api_version),
@@ -168,6 +171,7 @@ impl StreamsResult<'_> {
             endpoint_epoch: group.transient.kind.endpoint_epoch,
             endpoints,
             to_create: configured.missing(&topology, partition_count),
+            creation_backoff_ms: config.creation_backoff_ms(image, &group.id),
         })
     }
 

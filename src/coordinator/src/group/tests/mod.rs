@@ -9,6 +9,7 @@ mod joining;
 mod large;
 mod loading;
 mod offsets;
+mod pending;
 mod reading;
 mod shares;
 mod simulation;

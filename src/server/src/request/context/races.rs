@@ -104,6 +104,16 @@ impl<'a> Racing<'a> {
         })
     }
 
+    /// Rejects the first search for a new coordinator, whose internal topic this request may just have created.
+    pub(crate) fn before_coordinator_found(self, resource: Resource<'_>) -> Result<(), KafkaError> {
+        let coordinator =
+            if matches!(resource, Resource::Group(_)) { Coordinator::Group } else { Coordinator::Transaction };
+        // Count from now. Otherwise the creation would use up the time in which immediate retries fail.
+        let arrival = Arrival { received_ms: self.context.node().clock.now().mono_ms, ..self.arrival() };
+        let lost = self.races.lock().on_access(Access::Search(coordinator), arrival);
+        lost.map_or(Ok(()), |lost| self.reject(lost, resource))
+    }
+
     pub(crate) fn on_transaction_ended(self, transactional_id: &str) {
         self.races.lock().on_transaction_ended(transactional_id, self.context.node().clock.now().mono_ms);
     }
@@ -131,6 +141,12 @@ impl<'a> Racing<'a> {
             {
                 self.check(Access::Coordinator(Coordinator::Transaction), resource)?;
                 self.check(Access::NextTransaction(id), resource)?;
+            }
+            // Before 3.6, Kafka waits for its first block of producer ids.
+            FaultTarget::Request
+                if is_any(&[InitProducerId]) && !self.context.node().config.strictness().is_before(3, 6) =>
+            {
+                self.check(Access::ProducerIds, Resource::Cluster)?;
             }
             FaultTarget::Resource(Resource::TransactionalId(id)) if is_any(&[Produce, TxnOffsetCommit]) => {
                 self.races.lock().on_transaction_used(id);
@@ -174,11 +190,15 @@ impl<'a> Racing<'a> {
         if is_unknown && self.context.version() >= FIRST_VERSION_WITH_TOPIC_IDS {
             lost.error = Some(KafkaError::UnknownTopicId);
         }
-        if lost.race == Race::Coordinator {
+        if let Access::Coordinator(_) = access {
             let is_commit = self.context.header.api_key == ApiKey::OffsetCommit as i16;
             let commit_version = is_commit.then(|| self.context.version());
             lost.error = lost.error.map(|error| self.sender().coordinator_error(commit_version, error));
         }
+        self.reject(lost, resource)
+    }
+
+    fn reject(self, lost: Lost, resource: Resource<'_>) -> Result<(), KafkaError> {
         let result = lost.error.map_or(Ok(()), Err);
         self.tap.note_failed(resource);
         self.record(lost, Some(resource));

@@ -1,20 +1,22 @@
 //! Passes a client's authorized request to a coordinator or a share partition. Faults come before it, and its result is
 //! observed.
 
-use super::first_use::{check_group_coordinator, check_producer_ids};
 use crate::request::context::{Racing, RequestContext};
 use crate::share::partitions::{self, Acknowledged};
 use crate::testing::chaos::UnderChaos;
 use crate::testing::observe::Observing;
 use crate::testing::state::faults::FaultTarget;
 use ottla_base::errors::KafkaError;
-use ottla_config::strict::Leniency;
 use ottla_coordinator::group::api::{GroupRequest, GroupResponse, OffsetCommitRequest};
-use ottla_coordinator::transaction::TransactionState;
 use ottla_coordinator::transaction::api::{Operation, OperationOutcome};
+use ottla_metadata::acl::Resource;
 use ottla_replication::share_partition::sessions::{MemberKey, PartitionId};
 use ottla_replication::share_partition::{Acknowledgement, Settings};
-use ottla_storage::log::Producer;
+
+/// Lets a FindCoordinator for a group or a transactional id lose a race.
+pub(crate) fn before_coordinator_found(context: &RequestContext, resource: Resource<'_>) -> Result<(), KafkaError> {
+    Racing::of(context).map_or(Ok(()), |racing| racing.before_coordinator_found(resource))
+}
 
 pub(crate) async fn ask_as_member(
     context: &RequestContext,
@@ -63,9 +65,6 @@ pub(crate) async fn commit<F: Future<Output = Result<GroupResponse, KafkaError>>
 ) -> Result<GroupResponse, KafkaError> {
     let observing = Observing::of(context).inspect(|it| it.committing(&request));
     let store = |request: OffsetCommitRequest| async move {
-        if transaction.is_none() {
-            check_group_coordinator(context)?;
-        }
         let observed = observing.and_then(|it| it.begin_commit(&request));
         let response = store(request).await;
         observed.into_iter().for_each(|commit| commit.finish(&response, transaction));
@@ -90,28 +89,6 @@ pub(crate) fn acknowledge(
         observing.acknowledged(&member.group_id, id, batches);
     }
     Some(acknowledged)
-}
-
-/// Returns the next epoch of a transactional id's producer, or a new producer if there is no such id.
-pub(crate) async fn init_producer(
-    context: &RequestContext,
-    transactional: Option<(&str, Operation)>,
-) -> Result<OperationOutcome, KafkaError> {
-    let node = context.node();
-    let Some((id, operation)) = transactional else {
-        check_producer_ids(context)?;
-        return Ok(OperationOutcome::Producer(Producer { id: node.transactions.new_producer_id().await?, epoch: 0 }));
-    };
-    let mut waits_for_markers = true;
-    if !node.config.strictness().allows(Leniency::AbortAtInit) {
-        match node.transactions.describe(id).await {
-            // The retry does wait, because on Kafka its result depends on a race with the markers.
-            Ok(known) => waits_for_markers = known.state != TransactionState::Ongoing,
-            Err(KafkaError::TransactionalIdNotFound) => check_producer_ids(context)?,
-            Err(error) => return Err(error),
-        }
-    }
-    node.transactions.submit(id, operation, waits_for_markers).await.response().await?
 }
 
 pub(crate) async fn end_transaction(

@@ -18,8 +18,7 @@ mod records;
 mod view;
 
 pub(crate) use adapters::{OnResponse, adapt};
-pub(crate) use coordinators::{acknowledge, ask_as_member, commit, end_transaction, init_producer};
-pub(crate) use first_use::check_group_coordinator;
+pub(crate) use coordinators::{acknowledge, ask_as_member, before_coordinator_found, commit, end_transaction};
 pub(crate) use observations::{Observation, PartitionRead, observe};
 pub(crate) use records::{FetchRules, PendingFetch, before_append, before_fetch_response};
 pub(crate) use view::{Access, View};
