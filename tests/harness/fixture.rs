@@ -141,6 +141,11 @@ pub(crate) fn raise_waits(options: &mut Options) {
     options.environment.push((WAIT_MS_MIN_VARIABLE.to_owned(), "25000".to_owned()));
 }
 
+/// Makes a node a development node, although its file has roles.
+pub(crate) fn declare_development(options: &mut Options) {
+    options.environment.push((ottla_config::layers::DEVELOPMENT_VARIABLE.to_owned(), "true".to_owned()));
+}
+
 /// Keeps the default internal timeouts, for a test in which one must expire. It overrides [`raise_waits`], because the
 /// first entry of a variable counts.
 pub(crate) fn keep_default_waits(options: &mut Options) {

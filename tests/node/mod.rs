@@ -11,6 +11,7 @@ pub(crate) mod consumer_groups;
 pub(crate) mod controller_listener;
 pub(crate) mod controls;
 pub(crate) mod default_dir;
+pub(crate) mod development;
 pub(crate) mod disks;
 pub(crate) mod dynamic_configs;
 pub(crate) mod effects;

@@ -22,6 +22,7 @@ use std::time::Duration;
 pub(crate) const LONG_BACKOFF: &str = "add.partitions.to.txn.retry.backoff.max.ms=30000";
 pub(crate) const COMMIT: bool = true;
 pub(crate) const ABORT: bool = false;
+pub(crate) const CONCURRENT_TRANSACTIONS: i16 = 51;
 
 /// A transactional producer that writes to partition 0 of "t", with `transaction.version` 2.
 pub(crate) struct Producer {
@@ -41,15 +42,6 @@ impl Producer {
         Producer::next(broker)
     }
 
-    /// Like [`Producer::first`], but retries the errors that strict mode returns on first use.
-    pub(crate) fn first_retrying(broker: &Broker) -> Producer {
-        let mut producer = Producer { client: broker.connect(), id: -1, epoch: -1, sequence: 0 };
-        create(&mut producer.client, "t", 1, &[("retention.ms", "-1")]);
-        let find = FindCoordinatorRequest::default().with_key_type(1).with_key(id().0);
-        wait_for("a producer id", || producer.client.call(&find, 3).error_code == 0 && producer.init() == 0);
-        producer
-    }
-
     pub(crate) fn next(broker: &Broker) -> Producer {
         Producer::on(broker.connect())
     }
@@ -58,7 +50,12 @@ impl Producer {
         let find = FindCoordinatorRequest::default().with_key_type(1).with_key(id().0);
         wait_for("a coordinator", || client.call(&find, 3).error_code == 0);
         let mut producer = Producer { client, id: -1, epoch: -1, sequence: 0 };
-        assert_eq!(producer.init(), 0);
+        let mut error = 0;
+        wait_for("the end of the previous transaction", || {
+            error = producer.init();
+            error != CONCURRENT_TRANSACTIONS
+        });
+        assert_eq!(error, 0);
         producer
     }
 
@@ -179,7 +176,8 @@ fn a_successor_aborts_what_is_open_and_fences_its_producer() {
     let broker = Broker::start();
     let mut zombie = Producer::first(&broker);
     assert_eq!((zombie.write(), zombie.stable()), (0, (0, vec![])));
-    let mut successor = Producer::next(&broker);
+    let mut successor = Producer { client: broker.connect(), id: -1, epoch: -1, sequence: 0 };
+    assert_eq!([successor.init(), successor.init()], [CONCURRENT_TRANSACTIONS, 0]);
     assert_eq!((successor.id, successor.epoch, successor.stable()), (zombie.id, 2, (2, vec![0])));
     assert_eq!((zombie.write(), zombie.end(COMMIT), zombie.init()), (47, 90, 90));
 }

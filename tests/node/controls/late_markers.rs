@@ -1,13 +1,11 @@
-//! Controls that arrive while strict mode delays a transaction's markers.
+//! Controls that arrive while a development node delays a transaction's markers.
 
 use super::*;
 use crate::node::transactions::{COMMIT, Producer};
 
 fn start() -> (Controlled, Producer) {
-    let node = Controlled::of(&["transaction.state.log.num.partitions=1"], |options| {
-        options.environment.push(("OTTLA_STRICT".into(), "1".into()));
-    });
-    let mut producer = Producer::first_retrying(&node.broker);
+    let node = Controlled::of(&["transaction.state.log.num.partitions=1"], declare_development);
+    let mut producer = Producer::first(&node.broker);
     assert_eq!([producer.write(), producer.end(COMMIT)], [0; 2]);
     (node, producer)
 }

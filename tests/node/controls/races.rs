@@ -195,6 +195,28 @@ fn a_new_coordinator_is_loading() {
 }
 
 #[test]
+fn the_first_search_for_a_coordinator_and_the_first_producer_id_can_fail() {
+    let finds = [0, 1].map(|key_type| FindCoordinatorRequest::default().with_key_type(key_type).with_key(s("x")));
+    let init = InitProducerIdRequest::default().with_transactional_id(None);
+    let mut errors = [const { Vec::new() }; 3];
+    for seed in 1..=5 {
+        let settings = ["transaction.state.log.num.partitions=1"];
+        let node = Controlled::of(&settings, |options| enable_races(options, seed, "loading-coordinator"));
+        let mut client = node.broker.connect();
+        for (errors, find) in errors.iter_mut().zip(&finds) {
+            errors.push(client.call(find, 3).error_code);
+            wait_for("the coordinator", || client.call(find, 3).error_code == 0);
+        }
+        errors[2].push(client.call(&init, 4).error_code);
+        wait_for("a producer id", || client.call(&init, 4).error_code == 0);
+    }
+    errors.iter_mut().for_each(|errors| errors.sort_unstable());
+    let [unavailable, loading] = [KafkaError::CoordinatorNotAvailable, KafkaError::CoordinatorLoadInProgress]
+        .map(|error| [0, 1, 1, 1, 1].map(|has_lost| has_lost * error.code()));
+    assert_eq!(errors, [unavailable, unavailable, loading]);
+}
+
+#[test]
 fn librdkafka_never_gets_not_coordinator_from_a_new_coordinator() {
     let mut errors = Vec::new();
     for seed in 1..=5 {
@@ -228,10 +250,9 @@ fn the_next_transaction_is_too_early() {
     assert_eq!(client.call(&add, 3).error_code, 0);
     wait_for("a lost race", || {
         assert_eq!(client.call(&end, 3).error_code, 0);
-        // Strict mode returns the same error without a race, so only the report tells them apart.
         let error = client.call(&add, 3).error_code;
         let has_lost = node.call("GET", "/control/chaos", json!({}))["count"] != 0;
-        assert!(!has_lost || error == KafkaError::ConcurrentTransactions.code(), "{error}");
+        assert_eq!(error, if has_lost { KafkaError::ConcurrentTransactions.code() } else { 0 });
         wait_for("the markers", || client.call(&add, 3).error_code == 0);
         has_lost
     });

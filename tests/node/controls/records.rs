@@ -59,10 +59,6 @@ fn without_ui(settings: &[&str]) -> Controlled {
     Controlled::of(settings, |options| options.ui = false)
 }
 
-fn strict(options: &mut Options) {
-    options.environment.push(("OTTLA_STRICT".into(), "1".into()));
-}
-
 #[test]
 fn a_record_has_its_bytes_its_json_with_every_digit_and_its_headers() {
     let node = without_ui(&[]);
@@ -205,11 +201,11 @@ fn only_committed_records_are_returned_and_a_timeout_names_the_others() {
 }
 
 #[test]
-fn strict_mode_hides_neither_a_new_topic_nor_a_commit_whose_markers_are_late() {
-    let node = Controlled::of(&["transaction.state.log.num.partitions=1"], strict);
+fn a_development_node_hides_neither_a_new_topic_nor_a_commit_whose_markers_are_late() {
+    let node = Controlled::of(&["transaction.state.log.num.partitions=1"], declare_development);
     node.put("new", json!({ "value": "a" }));
     assert_eq!(node.texts("new", json!({})), ["a"]);
-    let mut producer = Producer::first_retrying(&node.broker);
+    let mut producer = Producer::first(&node.broker);
     for count in 1..=5 {
         assert_eq!([producer.write(), producer.end(COMMIT)], [0; 2]);
         let response = node.control("records", json!({ "topic": "t", "timeout_ms": 0 }));

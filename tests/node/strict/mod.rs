@@ -2,7 +2,6 @@
 
 mod first_use;
 mod input;
-mod markers;
 mod order;
 mod share_leader_hint;
 mod share_quota;
