@@ -3,7 +3,7 @@
 use crate::help;
 use clap::error::ErrorKind;
 use clap::{ArgGroup, Args, value_parser};
-use ottla_commands::copy::{self, Options, Since, Slice, TopicPattern};
+use ottla_commands::copy::{self, Grace, Missing, Options, Repartition, Since, Slice, TopicPattern};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -66,10 +66,16 @@ pub(crate) struct CopyArguments {
 
     /// Copy the records before this time.
     ///
-    /// Each partition ends before its first record with this timestamp or a later one, and --last counts back from
-    /// there. Compacted topics are copied completely.
+    /// Timestamps need not ascend, so each partition is read to its end, unless you pass --grace. --last counts back
+    /// from this time. Compacted topics are copied completely.
     #[arg(long, value_name = "TIME", help_heading = "Selection")]
     until: Option<Since>,
+
+    /// Stop reading this long after --until.
+    ///
+    /// Each partition ends at its first record that is this much later, even if older ones follow. An example is 1h.
+    #[arg(long, value_name = "DURATION", requires = "until", help_heading = "Selection")]
+    grace: Option<Grace>,
 
     /// Copy only these partitions of each topic.
     ///
@@ -83,6 +89,13 @@ pub(crate) struct CopyArguments {
     /// Can be repeated.
     #[arg(long, value_name = "GROUP", help_heading = "Selection")]
     group: Vec<String>,
+
+    /// Accept a copy without these parts.
+    ///
+    /// WHAT is keys, open-transactions, deleted-records, schemas or groups. By default, the command fails if it cannot
+    /// copy everything, and names the value to use. Separate the values with commas, or repeat the option.
+    #[arg(long, value_name = "WHAT", value_delimiter = ',', help_heading = "Selection")]
+    allow_missing: Vec<Missing>,
 
     /// Limit the bytes fetched per second.
     ///
@@ -123,9 +136,16 @@ pub(crate) struct CopyArguments {
 
     /// Move masked keys to their new partitions.
     ///
-    /// Joins need each key where a producer's partitioner puts it. The offsets of these topics change.
+    /// This is the default, except in topics whose keys follow no known partitioner. If records move, the topic's
+    /// offsets start at 0.
     #[arg(long, requires = "masks", help_heading = "Output")]
     repartition: bool,
+
+    /// Keep all partitions and offsets.
+    ///
+    /// Masked keys then miss new records in joins and compaction.
+    #[arg(long, requires = "masks", conflicts_with = "repartition", help_heading = "Output")]
+    no_repartition: bool,
 
     /// Fail if masked values are still readable.
     ///
@@ -155,7 +175,13 @@ pub(crate) fn run(given: CopyArguments) -> ExitCode {
         partitions: given.partition,
         mask_all: given.mask_all,
         keep: given.keep,
-        repartition: given.repartition,
+        repartition: match (given.repartition, given.no_repartition) {
+            (true, _) => Repartition::Always,
+            (_, true) => Repartition::Never,
+            _ => Repartition::Recognized,
+        },
+        grace: given.grace,
+        allow_missing: given.allow_missing,
         fail_if_readable: given.fail_if_readable,
         allow_readable: given.allow_readable,
         bootstrap_server: given.bootstrap_server,

@@ -4,6 +4,7 @@
 
 use super::error::{CopyError, Result};
 use super::lookups::{CONCURRENT_REQUESTS, Lookup, Lookups};
+use super::omission::Omission;
 use super::progress::note;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use ottla_kafka_tools::console::schemas::registry::{Registry, in_context_of};
@@ -41,7 +42,9 @@ pub(super) struct Catalog {
     /// The ids of the default context that a topic uses, although its own subject does not have them.
     borrowed_ids: BTreeSet<i64>,
     /// The subjects that are incomplete or missing for lack of a permission.
-    pub denied: BTreeSet<String>,
+    denied: BTreeSet<String>,
+    /// The subjects whose compatibility level could not be read, each with the reason.
+    unknown_levels: BTreeMap<String, String>,
     text_bytes: usize,
 }
 
@@ -53,8 +56,19 @@ impl Catalog {
             versions: BTreeMap::new(),
             borrowed_ids: BTreeSet::new(),
             denied: BTreeSet::new(),
+            unknown_levels: BTreeMap::new(),
             text_bytes: 0,
         }
+    }
+
+    pub(super) fn omissions(&self) -> Vec<Omission> {
+        let denied = Vec::from_iter(self.denied.iter().cloned());
+        let denied = (!denied.is_empty()).then_some(Omission::DeniedSubjects { subjects: denied });
+        let levels = self.unknown_levels.values().next().map(|why| Omission::UnknownCompatibility {
+            subjects: self.unknown_levels.keys().cloned().collect(),
+            why: why.clone(),
+        });
+        denied.into_iter().chain(levels).collect()
     }
 
     /// Adds all versions of these subjects, as far as they exist and the user may read them.
@@ -208,7 +222,7 @@ impl Catalog {
             references.push((name.to_owned(), target));
         }
         match self.subjects.get_mut(&key.0) {
-            None => drop(self.subjects.insert(key.0.clone(), self.read_subject(&key.0).await?)),
+            None => self.add_subject(&key.0).await?,
             // The version may have been registered during the copy.
             Some(subject) if subject.live_versions.iter().all(|it| *it < key.1) => {
                 subject.live_versions = live_versions(&self.lookups, &key.0).await?;
@@ -222,14 +236,16 @@ impl Catalog {
         Ok(targets)
     }
 
-    async fn read_subject(&self, name: &str) -> Result<Subject> {
+    async fn add_subject(&mut self, name: &str) -> Result<()> {
         let live_versions = live_versions(&self.lookups, name).await?;
         // Reading the level needs a permission of its own, and records can be read without it.
         let config = self.lookups.get(&["config", name], &[]).await.unwrap_or_else(|why| {
-            note(&format!("{why}. The subject gets the default compatibility level."));
+            self.unknown_levels.insert(name.to_owned(), why.to_string());
             Value::Null
         });
-        Ok(Subject { live_versions, compatibility: config["compatibilityLevel"].as_str().map(str::to_owned) })
+        let compatibility = config["compatibilityLevel"].as_str().map(str::to_owned);
+        self.subjects.insert(name.to_owned(), Subject { live_versions, compatibility });
+        Ok(())
     }
 }
 

@@ -6,8 +6,8 @@
 
 use super::error::{CopyError, Result};
 use super::fetch::{Chunk, batches};
+use super::omission::{Allowed, Omission};
 use super::plan::Partition;
-use super::progress::note;
 use ottla_base::errors::codes;
 use ottla_client::Error;
 use ottla_net::time::Instant;
@@ -105,8 +105,8 @@ impl<'a> Cursor<'a> {
         let offsets = start..next.min(self.left.end);
         self.left.start = if self.purpose == Purpose::Sample { self.left.end } else { offsets.end };
         self.deadline = None;
-        let partition = self.partition.name.clone();
-        Ok(Some(Chunk { partition, data, offsets, stored_bytes, is_last: self.left.is_empty() }))
+        let (partition, until) = (self.partition.name.clone(), self.partition.until);
+        Ok(Some(Chunk { partition, data, offsets, until, stored_bytes, is_last: self.left.is_empty() }))
     }
 
     fn follow_cleaner(&mut self, gap: Option<i64>, next: i64, last_stable_offset: i64) -> Result<()> {
@@ -124,7 +124,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Handles OFFSET_OUT_OF_RANGE. Unless the purpose is to copy, reading stops and the log's start is updated.
-    pub(crate) fn out_of_range(&mut self, log_start: Option<i64>) -> Result<()> {
+    pub(super) fn out_of_range(&mut self, log_start: Option<i64>, allowed: Allowed<'_>) -> Result<()> {
         let (partition, offset) = (self.partition.name.clone(), self.left.start);
         let Some(log_start) = log_start.filter(|it| *it > offset) else {
             return Err(CopyError::Truncated { partition, offset });
@@ -133,14 +133,11 @@ impl<'a> Cursor<'a> {
             (self.partition.log.start, self.left.start) = (log_start, self.left.end);
             return Ok(());
         }
-        // Before the first record, a later start leaves no hole. A busy topic could not be copied otherwise.
+        // Before the first record, a later start leaves no hole, so the user may allow it.
         if self.left != self.partition.slice || log_start >= self.left.end {
             return Err(CopyError::Overtaken { partition, offset, log_start });
         }
-        note(&format!(
-            "The oldest records of {partition} have just been deleted, so its copy starts at offset {log_start} \
-             instead of {offset}."
-        ));
+        allowed.accept(Omission::OldestDeleted { partition, offset, log_start })?;
         (self.partition.slice.start, self.left.start, self.has_skipped) = (log_start, log_start, true);
         Ok(())
     }

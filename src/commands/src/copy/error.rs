@@ -2,6 +2,7 @@
 
 use super::limits::{PARTITIONS_MAX, SEED_BYTES_MAX};
 use super::mask::MaskError;
+use super::omission::Omission;
 use crate::words::bytes;
 use ottla_base::errors::codes;
 use ottla_client::{Error, TopicPartition};
@@ -21,6 +22,7 @@ pub(super) enum CopyError {
     TooManyPartitions { topic: String, count: usize },
     NoPartition { number: i32 },
     TopicGone { topic: String },
+    Incomplete(Omission),
     CleanerAhead { partition: TopicPartition },
     Overtaken { partition: TopicPartition, offset: i64, log_start: i64 },
     Truncated { partition: TopicPartition, offset: i64 },
@@ -94,6 +96,12 @@ impl fmt::Display for CopyError {
                  higher --rate, or copy fewer topics"
             ),
             Self::TopicGone { topic } => write!(f, "Topic {topic} was deleted or recreated during the copy"),
+            Self::Incomplete(omission) => write!(
+                f,
+                "{omission}. {}. To accept such a copy, add --allow-missing {}",
+                omission.remedy(),
+                omission.kind().name()
+            ),
             Self::Overtaken { partition, offset, log_start } => write!(
                 f,
                 "The records of {partition} from offset {offset} were deleted before they could be read, probably by \

@@ -100,6 +100,8 @@ pub(super) struct Chunk {
     pub data: PartitionData,
     /// The offsets that the response covers. The range is never empty.
     pub offsets: Range<i64>,
+    /// Records with this timestamp or a later one are left out.
+    pub until: Option<i64>,
     /// The size of the complete batches, as the broker stores them.
     pub stored_bytes: usize,
     /// Whether this chunk completes the range.
@@ -114,7 +116,9 @@ impl Chunk {
             if record.offset >= self.offsets.end {
                 return ControlFlow::Break(());
             }
-            outcome = visit(record);
+            if self.until.is_none_or(|until| record.timestamp < until) {
+                outcome = visit(record);
+            }
             if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         outcome

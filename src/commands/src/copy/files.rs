@@ -38,6 +38,11 @@ impl Files {
         spool.append(dir, part, line)
     }
 
+    /// Gives up the lines so far. Returns the parts of each partition, which hold entire lines.
+    pub(super) fn take(&mut self) -> BTreeMap<i32, Vec<PartId>> {
+        std::mem::take(&mut self.partitions)
+    }
+
     /// Returns the names of the files.
     pub(crate) async fn finish(self, spool: &mut Spool, dir: &mut Directory) -> Result<Vec<String>> {
         let is_one_file = self.partitions.values().flatten().map(|it| spool.bytes(*it)).sum::<u64>() <= ROLL_BYTES;

@@ -1,6 +1,7 @@
 //! Reads the committed offsets of groups, and fits them to the copied slices.
 
 use super::error::{CopyError, Result};
+use super::omission::{Allowed, Omission};
 use super::plan::Topic;
 use super::progress::note;
 use crate::words::some_of;
@@ -12,7 +13,7 @@ const CONCURRENT_REQUESTS: usize = 8;
 
 pub(super) type Groups = BTreeMap<String, BTreeMap<TopicPartition, Committed>>;
 
-pub(super) async fn read(client: &Client, names: &[String], topics: &[Topic]) -> Result<Groups> {
+pub(super) async fn read(client: &Client, names: &[String], topics: &[Topic], allowed: Allowed<'_>) -> Result<Groups> {
     let selected = topics.iter().flat_map(|topic| &topic.partitions).filter(|it| it.is_selected);
     let copied = BTreeSet::from_iter(selected.map(|it| &it.name));
     let mut groups = Groups::new();
@@ -23,9 +24,7 @@ pub(super) async fn read(client: &Client, names: &[String], topics: &[Topic]) ->
         let mut offsets = offsets.map_err(|cause| CopyError::of_request(cause, "DESCRIBE", format!("group {name}")))?;
         offsets.retain(|partition, _| copied.contains(partition));
         if offsets.is_empty() {
-            note(&format!(
-                "Group {name} has no committed offsets in these partitions, so it is not copied. Check its name."
-            ));
+            allowed.accept(Omission::NoOffsets { group: name.clone() })?;
         } else {
             groups.insert(name.clone(), offsets);
         }

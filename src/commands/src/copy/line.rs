@@ -1,13 +1,14 @@
 //! Formats a record as one line of a seed's records file. Pure.
 //!
-//! Invariant: the loader restores the exact bytes of the key, the value and the header values.
+//! Invariants
+//! - The loader restores the exact bytes of the key, the value and the header values.
+//! - A line has each of them once, so the loader cannot ignore an edit.
 
 use super::limits::{OVERHEAD_BYTES, PREFIX_BYTES};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ottla_client::consumer::TimestampType;
-use ottla_schema::json;
-use std::io::{self, Write};
+use std::io::{self, BufRead, Write};
 
 pub(crate) const POSITION_BYTES_MAX: usize = 64;
 /// How much text is escaped at once. Twice as much space is reserved for it.
@@ -18,14 +19,21 @@ pub(crate) fn write_position(partition: i32, offset: i64, out: &mut Vec<u8>) -> 
     write!(out, r#"{{"partition":{partition},"offset":{offset}"#)
 }
 
+/// Reads a line, and appends it to `out` with a new position.
+pub(crate) fn read_moved(lines: &mut impl BufRead, partition: i32, offset: i64, out: &mut Vec<u8>) -> io::Result<()> {
+    lines.skip_until(b',')?;
+    lines.skip_until(b',')?;
+    write_position(partition, offset, out)?;
+    out.push(b',');
+    if lines.read_until(b'\n', out)? == 0 { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(()) }
+}
+
 /// The rest of a line, after its position.
 pub(crate) struct Line<'a> {
     pub timestamp: i64,
     pub timestamp_type: TimestampType,
     /// The key and the value.
     pub payloads: [Option<&'a [u8]>; 2],
-    /// The key and the value as JSON, if they have a schema.
-    pub decoded: [Option<String>; 2],
     pub headers: &'a [(&'a [u8], Option<&'a [u8]>)],
 }
 
@@ -45,12 +53,8 @@ impl Line<'_> {
         if self.timestamp_type == TimestampType::LogAppendTime {
             out.extend(br#","timestamp_type":"LogAppendTime""#);
         }
-        for ((name, payload), decoded) in ["key", "value"].into_iter().zip(self.payloads).zip(&self.decoded) {
+        for (name, payload) in ["key", "value"].into_iter().zip(self.payloads) {
             field(name, payload, out)?;
-            // A record of JSON Schema may have line breaks.
-            if let Some(json) = decoded.as_deref().and_then(|text| json::compact(text).ok()) {
-                write!(out, r#","{name}_decoded":{json}"#)?;
-            }
         }
         for (index, (key, value)) in self.headers.iter().enumerate() {
             out.extend(if index == 0 { r#","headers":[{"key":"# } else { r#"},{"key":"# }.as_bytes());
@@ -143,7 +147,6 @@ mod tests {
             timestamp: -1,
             timestamp_type: TimestampType::CreateTime,
             payloads: [Some(b"a\"\n"), Some(b"\0\0\0\x01")],
-            decoded: [None, Some("{\n\"a\": 1}".to_owned())],
             headers: &[(b"h", None), (b"h", Some(b"")), (b"", Some(b"\xff"))],
         };
         let mut out = Vec::new();
@@ -151,11 +154,14 @@ mod tests {
         line.write(&mut out).unwrap();
         let expected = concat!(
             r#"{"partition":1,"offset":7,"timestamp":-1,"key":"a\"\n","value_base64":"AAAAAQ==","#,
-            r#""value_decoded":{"a":1},"headers":[{"key":"h","value":null},{"key":"h","value":""},"#,
+            r#""headers":[{"key":"h","value":null},{"key":"h","value":""},"#,
             r#"{"key":"","value_base64":"/w=="}]}"#,
             "\n"
         );
         assert_eq!(String::from_utf8(out).unwrap(), expected);
         assert_eq!(line.seed_bytes(), 420);
+        let mut moved = Vec::new();
+        read_moved(&mut expected.repeat(2).as_bytes(), 12, 0, &mut moved).unwrap();
+        assert_eq!(moved, expected.replace(r#"1,"offset":7"#, r#"12,"offset":0"#).as_bytes());
     }
 }

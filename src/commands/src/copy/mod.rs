@@ -8,7 +8,7 @@
 //! Invariants
 //! - The source is only read: no group is joined, no offset is committed, and no topic is created.
 //! - The memory for responses does not grow with the number of brokers.
-//! - `seed.yaml` exists only if the copy is complete.
+//! - `seed.yaml` exists only if the copy is complete, except for each `omission` that the user has allowed.
 
 mod catalog;
 mod cursor;
@@ -26,6 +26,7 @@ mod lookups;
 mod mask;
 mod masking;
 mod offsets;
+mod omission;
 mod options;
 mod placement;
 mod plan;
@@ -40,7 +41,8 @@ mod times;
 mod transfer;
 mod writer;
 
-pub use options::{Options, Since, Slice, TopicPattern};
+pub use omission::Missing;
+pub use options::{Grace, Options, Repartition, Since, Slice, TopicPattern};
 
 use crate::doctor::text::{option, printable};
 use crate::own_command;
@@ -49,6 +51,7 @@ use catalog::Catalog;
 use directory::Directory;
 use error::{CopyError, Result};
 use masking::{Masking, Summary};
+use omission::{Allowed, Omission};
 use ottla_client::{Client, Error};
 use ottla_kafka_tools::console::schemas::registry::Registry;
 use ottla_kafka_tools::{errln, outln};
@@ -102,22 +105,23 @@ async fn copy(options: &Options, progress: &Progress) -> Result<()> {
     let started = Instant::now();
     let mut output = Output::new(Masking::of(options)?, Directory::create(&options.to)?, options.repartition);
     let (client, mut schemas) = connect(options).await?;
-    let source = Source { client: &client, rate: options.rate, progress };
+    let allowed = Allowed(&options.allow_missing);
+    let source = Source { client: &client, rate: options.rate, progress, allowed };
     let mut topics = plan::topics(&client, &options.topics).await?;
     output.masking.as_mut().map_or(Ok(()), |it| it.plan(topics.iter().map(|topic| topic.name.as_str())))?;
     plan::select_partitions(&mut topics, &options.partitions)?;
     if let Some(schemas) = &mut schemas {
-        schemas.add_topics(&topics).await?;
+        schemas.add_topics(&topics, allowed).await?;
     }
     // Groups are read first, so that an active group is not already past the end offsets.
-    let mut groups = groups::read(&client, &options.groups, &topics).await?;
+    let mut groups = groups::read(&client, &options.groups, &topics, allowed).await?;
     if options.mask_all {
         groups::drop_metadata(&mut groups);
     }
     if options.until.is_some() && !groups.is_empty() {
         note("Groups get their current offsets, not those at --until. To replay the records, reset them in the copy.");
     }
-    offsets::fix(source, &mut topics, options.slice, options.until).await?;
+    offsets::fix(source, &mut topics, options.slice, options.until, options.grace).await?;
     estimate::check(source, &mut topics).await?;
     if let Slice::Last(count) = options.slice {
         last::find_starts(source, &mut topics, count).await?;
@@ -128,6 +132,9 @@ async fn copy(options: &Options, progress: &Progress) -> Result<()> {
     let (mut topic_entries, mut files, mut unknown_schemas) = (String::new(), Vec::new(), Vec::new());
     for (topic, writer) in topics.iter_mut().zip(writers) {
         let mut written = writer.finish(&mut output, topic, &mut groups).await?;
+        if schemas.is_some() && written.without_schema > 0 {
+            allowed.require(Omission::UnknownSchemas { topic: topic.name.clone(), records: written.without_schema })?;
+        }
         if options.mask_all && written.without_schema > 0 {
             // This replaces the note of `describe_topic`, and follows the summary.
             let records = std::mem::take(&mut written.without_schema);
@@ -139,7 +146,7 @@ async fn copy(options: &Options, progress: &Progress) -> Result<()> {
     let mut summary = output.masking.as_ref().map_or(Ok(Summary::default()), |it| it.finish(&mut output.dir))?;
     summary.warnings.splice(..0, unknown_schemas);
     if let Some(schemas) = &mut schemas {
-        schemas.finish().await?;
+        schemas.finish(allowed).await?;
     }
     let versions = schemas.as_ref().map_or(Ok(Vec::new()), |it| catalog::in_load_order(&it.catalog.versions))?;
     if let Some(masking) = &output.masking {

@@ -1,14 +1,15 @@
 //! Turns `--since`, `--until` and `--last` into offsets, and says what they select.
 
 use super::error::{CopyError, Result};
-use super::options::{Since, Slice};
+use super::omission::{Missing, Omission};
+use super::options::{Grace, Since, Slice};
 use super::plan::Topic;
 use super::progress::note;
 use super::reader::Source;
 use super::times;
 use crate::words::some_of;
 use chrono::DateTime;
-use ottla_client::{Client, Error, Isolation, TopicPartition};
+use ottla_client::{Backoff, Client, Error, Isolation, TopicPartition};
 use std::collections::BTreeMap;
 
 /// The special timestamps of ListOffsets.
@@ -18,17 +19,26 @@ const LATEST: i64 = -1;
 type ByPartition = BTreeMap<TopicPartition, i64>;
 
 /// Ends each slice at `until` or the last stable offset. For `--last`, the start assumes a record at every offset.
-pub(crate) async fn fix(source: Source<'_>, topics: &mut [Topic], slice: Slice, until: Option<Since>) -> Result<()> {
-    let at = async |time: i64, isolation| {
-        let selected = topics.iter().flat_map(|topic| &topic.partitions).filter(|it| it.is_selected);
-        list(source.client, selected.map(|it| (it.name.clone(), time)).collect(), isolation).await
-    };
-    let log_starts = at(EARLIEST, Isolation::ReadUncommitted).await?;
-    // In this order, a last stable offset below the high watermark proves that a transaction is open.
-    let high_watermarks = at(LATEST, Isolation::ReadUncommitted).await?;
-    let stable_offsets = at(LATEST, Isolation::ReadCommitted).await?;
-
+pub(crate) async fn fix(
+    source: Source<'_>,
+    topics: &mut [Topic],
+    slice: Slice,
+    until: Option<Since>,
+    grace: Option<Grace>,
+) -> Result<()> {
     let is_sliced = slice != Slice::All || until.is_some();
+    let unknown = Vec::from_iter(topics.iter().filter(|it| it.settings.is_assumed).map(|it| it.name.clone()));
+    if is_sliced && !unknown.is_empty() {
+        source.allowed.accept(Omission::UnknownPolicy { topics: unknown })?;
+    }
+    let at = async |time: i64| {
+        let selected = topics.iter().flat_map(|topic| &topic.partitions).filter(|it| it.is_selected);
+        list(source.client, selected.map(|it| (it.name.clone(), time)).collect(), Isolation::ReadUncommitted).await
+    };
+    let high_watermarks = at(LATEST).await?;
+    let stable_offsets = await_transactions(source, &high_watermarks).await?;
+    let log_starts = at(EARLIEST).await?;
+
     let mut sliced = Vec::new();
     for topic in &mut *topics {
         let is_complete = topic.settings.is_compacted() || !is_sliced;
@@ -45,8 +55,10 @@ pub(crate) async fn fix(source: Source<'_>, topics: &mut [Topic], slice: Slice, 
         }
     }
     if let Some(Since(time)) = until {
-        for (end, partition) in times::first_at(source, &mut sliced, time).await?.into_iter().zip(&mut sliced) {
+        let ends = times::ends_before(source, &mut sliced, time, grace).await?;
+        for (end, partition) in ends.into_iter().zip(&mut sliced) {
             (partition.slice.end, partition.log.start) = (end, partition.log.start.min(end));
+            partition.until = Some(time);
         }
     }
     let starts = match slice {
@@ -60,42 +72,49 @@ pub(crate) async fn fix(source: Source<'_>, topics: &mut [Topic], slice: Slice, 
     if is_sliced {
         explain(topics, slice, until);
     }
-    let held_back = topics
-        .iter()
-        .flat_map(|topic| &topic.partitions)
-        .filter(|it| it.slice.end < it.log.end && stable_offsets.get(&it.name) == Some(&it.slice.end));
-    let held_back =
-        Vec::from_iter(held_back.map(|it| format!("{} (at offset {} of {})", it.name, it.slice.end, it.log.end)));
-    if !held_back.is_empty() {
-        note(&format!(
-            "An open transaction ends the copy early in {}. Later records can be copied once it has ended.",
-            some_of(&held_back)
-        ));
-    }
     Ok(())
+}
+
+/// Returns the last stable offsets, once they have reached `high_watermarks`.
+async fn await_transactions(source: Source<'_>, high_watermarks: &ByPartition) -> Result<ByPartition> {
+    let Source { client, allowed, .. } = source;
+    let (mut backoff, mut deadline) = (Backoff::new(client.config()), None);
+    let (mut stable, mut open) = (ByPartition::new(), Vec::from_iter(high_watermarks));
+    loop {
+        let times = open.iter().map(|&(name, _)| (name.clone(), LATEST));
+        stable.extend(list(client, times.collect(), Isolation::ReadCommitted).await?);
+        open.retain(|&(name, end)| stable.get(name).is_some_and(|it| it < end));
+        if open.is_empty() {
+            return Ok(stable);
+        }
+        let places =
+            Vec::from_iter(open.iter().map(|&(name, end)| format!("{name} (at offset {} of {end})", stable[name])));
+        let announce = || {
+            note(&format!(
+                "Waiting up to {} s for an open transaction in {}. To copy only what precedes it, add --allow-missing {}.",
+                client.config().api_timeout.as_secs(),
+                some_of(&places),
+                Missing::OpenTransactions.name()
+            ));
+            client.deadline()
+        };
+        if allowed.contains(Missing::OpenTransactions) || !backoff.wait(*deadline.get_or_insert_with(announce)).await {
+            return allowed.accept(Omission::OpenTransaction { places }).map(|()| stable);
+        }
+    }
 }
 
 fn explain(topics: &[Topic], slice: Slice, until: Option<Since>) {
     if let Some(time) = until.and_then(|it| DateTime::from_timestamp_millis(it.0)) {
         let last = if matches!(slice, Slice::Last(_)) { " --last counts back from there." } else { "" };
-        note(&format!(
-            "Each partition ends before its first record of {time} or later, even if older ones follow.{last}"
-        ));
+        note(&format!("The records before {time} are copied.{last}"));
     }
     let later = if until.is_some() { ", including the records after --until" } else { "" };
     for topic in topics.iter().filter(|it| it.settings.is_compacted()) {
         note(&format!("Topic {} is compacted, so it is copied completely{later}.", topic.name));
     }
-    let names = |test: fn(&&Topic) -> bool| Vec::from_iter(topics.iter().filter(test).map(|it| &it.name));
-    let unknown = names(|it| it.settings.is_assumed);
-    if !unknown.is_empty() {
-        note(&format!(
-            "If topic {} is compacted, the copy misses the keys outside the slice. To get every key, omit --last, \
-             --since and --until.",
-            some_of(&unknown)
-        ));
-    }
-    let empty = names(|topic| topic.partitions.iter().all(|it| it.slice.is_empty()));
+    let empty = topics.iter().filter(|topic| topic.partitions.iter().all(|it| it.slice.is_empty()));
+    let empty = Vec::from_iter(empty.map(|it| &it.name));
     if !empty.is_empty() && slice != Slice::Last(0) {
         note(&format!("The selection has no records of topic {}.", some_of(&empty)));
     }

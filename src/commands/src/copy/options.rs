@@ -1,5 +1,6 @@
 //! What the user asks `ottla copy` to do.
 
+use super::omission::Missing;
 use chrono::Utc;
 use ottla_base::typed_time;
 use ottla_java::pattern::Pattern;
@@ -20,6 +21,8 @@ pub struct Options {
     pub mask_key_file: Option<PathBuf>,
     pub to: PathBuf,
     pub until: Option<Since>,
+    pub grace: Option<Grace>,
+    pub allow_missing: Vec<Missing>,
     /// The partitions to read in each topic. If this is empty, all are read.
     pub partitions: Vec<i32>,
     /// The masks that apply only to some topics.
@@ -27,7 +30,7 @@ pub struct Options {
     pub mask_all: bool,
     /// The fields that `mask_all` leaves readable.
     pub keep: Vec<String>,
-    pub repartition: bool,
+    pub repartition: Repartition,
     pub fail_if_readable: bool,
     pub allow_readable: Vec<String>,
 }
@@ -40,11 +43,41 @@ pub enum Slice {
     Since(Since),
 }
 
+/// In which topics a record moves to the partition of its masked key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Repartition {
+    /// Those whose original keys follow a known partitioner.
+    Recognized,
+    Always,
+    Never,
+}
+
+/// How many milliseconds past `--until` a timestamp must be to end the search for older records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Grace(pub(super) i64);
+
+impl FromStr for Grace {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Grace, Self::Err> {
+        duration_ms(text).map(Grace).ok_or("expected a duration such as 0s, 30m, 2h or 7d")
+    }
+}
+
 /// A Java regular expression for entire topic names.
 #[derive(Clone, Debug)]
 pub struct TopicPattern {
     pub(super) text: String,
     pub(super) pattern: Pattern,
+}
+
+impl TopicPattern {
+    /// Splits `a|b` into its parts. A pattern in which `|` may mean something else stays whole.
+    pub(super) fn alternatives(&self) -> Vec<TopicPattern> {
+        let parts =
+            self.text.split('|').filter(|it| !it.is_empty()).map(|it| it.parse().ok()).collect::<Option<Vec<_>>>();
+        parts.filter(|it| !it.is_empty() && !self.text.contains(['(', '[', '\\'])).unwrap_or_else(|| vec![self.clone()])
+    }
 }
 
 impl FromStr for TopicPattern {
@@ -80,14 +113,20 @@ impl FromStr for Since {
 }
 
 fn time_ms(text: &str, now_ms: i64) -> Option<i64> {
-    let number = |digits: &str| digits.parse::<i64>().ok().filter(|number| *number >= 0);
-    for (unit, unit_ms) in [('s', 1000), ('m', 60_000), ('h', 3_600_000), ('d', 86_400_000)] {
-        if let Some(digits) = text.strip_suffix(unit) {
-            return now_ms.checked_sub(number(digits)?.checked_mul(unit_ms)?);
-        }
+    if let Some(age_ms) = duration_ms(text) {
+        return now_ms.checked_sub(age_ms);
     }
     // A time without a zone is in UTC, as for kafka-consumer-groups.
     number(text).or_else(|| Some(typed_time::utc_by_default(text)?.timestamp_millis()))
+}
+
+fn duration_ms(text: &str) -> Option<i64> {
+    let units = [('s', 1000), ('m', 60_000), ('h', 3_600_000), ('d', 86_400_000)];
+    units.into_iter().find_map(|(unit, unit_ms)| number(text.strip_suffix(unit)?)?.checked_mul(unit_ms))
+}
+
+fn number(digits: &str) -> Option<i64> {
+    digits.parse().ok().filter(|number| *number >= 0)
 }
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
 //! Infers a topic's partitioner from its original keys, and counts the masked keys that it would put elsewhere. Pure.
 //!
 //! The candidates are Java's murmur2, librdkafka's CRC32 and Sarama's FNV-1a. If a few keys fit several, the copied
-//! topics with as many partitions decide, or else murmur2 is preferred. Keys that fit none are placed by murmur2 with a
-//! warning. The cause is a custom partitioner, or partitions that were added to the source.
+//! topics with as many partitions decide, or else murmur2 is preferred. A partitioner need not explain every key, because
+//! partitions may have been added to the source. Keys that fit none were placed by hand or by a custom partitioner.
 
+use super::options::Repartition;
 use crate::words::counted;
 use ottla_client::producer::partitioner::{partition_by_crc32, partition_by_fnv1a, partition_of_key};
 use std::collections::BTreeMap;
@@ -65,6 +66,7 @@ pub(crate) fn compare<'a>(placements: impl Iterator<Item = &'a mut Placement>) {
         for peer in &mut peers {
             peer.unexplained_in_peers = sums;
         }
+        peers.retain(|it| it.is_recognized());
         let differs = peers.iter().any(|it| it.best() != peers[0].best());
         for peer in peers {
             peer.differs_from_peer = differs;
@@ -90,9 +92,22 @@ impl Placement {
         })
     }
 
-    /// Returns the partitioner to apply, or `None` if it would move no record.
-    pub(crate) fn partitioner(&self) -> Option<Partitioner> {
-        Some(self.best()).filter(|it| self.misplaced[*it as usize] > 0)
+    /// Returns the partitioner to apply if records move, and what to tell the user.
+    pub(super) fn decide(&self, topic: &str, repartition: Repartition) -> (Option<Partitioner>, Option<String>) {
+        let best = self.best();
+        match repartition {
+            Repartition::Never => (None, None),
+            Repartition::Recognized if !self.is_recognized() => (None, Some(self.warning(topic))),
+            _ if self.misplaced[best as usize] == 0 => (None, None),
+            _ => (Some(best), Some(self.report(topic, best))),
+        }
+    }
+
+    /// Whether the best partitioner leaves at most two thirds as many records unexplained as a random one would.
+    fn is_recognized(&self) -> bool {
+        let [unexplained, records, partitions] =
+            [self.unexplained[self.best() as usize], self.records, self.partitions].map(|it| it as u64);
+        3 * unexplained * partitions <= 2 * records * partitions.saturating_sub(1)
     }
 
     fn best(&self) -> Partitioner {
@@ -106,20 +121,19 @@ impl Placement {
         [self.unexplained, self.unexplained_in_peers].map(|counts| counts[partitioner as usize] * weight)
     }
 
-    pub(super) fn warning(&self, topic: &str, partitioner: Partitioner) -> String {
+    fn warning(&self, topic: &str) -> String {
         format!(
-            "Topic {topic} has {} whose masked key belongs in a different partition under {}. A join with newly \
-             produced or repartitioned records will miss them. Add --repartition to move them, which changes offsets.{}",
-            counted(self.misplaced[partitioner as usize], "record"),
-            partitioner.name(),
-            self.doubt(partitioner)
+            "The keys of topic {topic} follow no known partitioner, so its records keep their partitions. If a custom \
+             partitioner places them by key, it will put the masked keys elsewhere. To move them according to {}, add \
+             --repartition.",
+            self.best().name()
         )
     }
 
-    pub(super) fn report(&self, topic: &str, partitioner: Partitioner) -> String {
+    fn report(&self, topic: &str, partitioner: Partitioner) -> String {
         let mut text = format!(
             "Topic {topic}: moved {} with a masked key according to {}. The topic's offsets now start at 0, and differ \
-             from the source's.{}",
+             from the source's. To keep partitions and offsets, add --no-repartition.{}",
             counted(self.misplaced[partitioner as usize], "record"),
             partitioner.name(),
             self.doubt(partitioner)
@@ -139,10 +153,48 @@ impl Placement {
         match self.unexplained[partitioner as usize] {
             0 => String::new(),
             count => format!(
-                " In the source, {count} of {} did not follow this partitioner either. If the topic has a custom \
-                 partitioner that your application relies on, do not use --repartition.",
+                " In the source, {count} of {} did not follow this partitioner either. The cause may be added \
+                 partitions, or a custom partitioner.",
                 counted(self.records, "record")
             ),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Decides for 600 keys in 6 partitions. `place` gets a key and its number.
+    fn decided(repartition: Repartition, place: impl Fn(&[u8], usize) -> i32) -> Option<Partitioner> {
+        let mut placement = Placement::new(6);
+        for number in 0..600 {
+            let (key, masked) = (format!("user-{number}"), format!("masked-{number}"));
+            placement.add(place(key.as_bytes(), number), Some(key.as_bytes()), Some(masked.as_bytes()));
+            assert_eq!(placement.add(4, None, None), [4; 3]);
+        }
+        placement.decide("t", repartition).0
+    }
+
+    #[test]
+    fn masked_keys_follow_the_partitioner_of_the_original_ones() {
+        for partitioner in Partitioner::ALL {
+            let place = |key: &[u8], _: usize| partitioner.partition(key, 6);
+            assert_eq!(decided(Repartition::Recognized, place), Some(partitioner));
+            assert_eq!(decided(Repartition::Never, place), None);
+        }
+    }
+
+    #[test]
+    fn a_topic_that_has_grown_is_recognized() {
+        let place = |key: &[u8], number: usize| Partitioner::Murmur2.partition(key, if number < 300 { 5 } else { 6 });
+        assert_eq!(decided(Repartition::Recognized, place), Some(Partitioner::Murmur2));
+    }
+
+    #[test]
+    fn records_that_were_placed_by_hand_move_only_on_request() {
+        let place = |_: &[u8], number: usize| number as i32 % 6;
+        assert_eq!(decided(Repartition::Recognized, place), None);
+        assert_eq!(decided(Repartition::Always, place), Some(Partitioner::Murmur2));
     }
 }

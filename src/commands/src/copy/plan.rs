@@ -40,6 +40,8 @@ pub(super) struct Partition {
     pub log: Range<i64>,
     /// The offsets to copy.
     pub slice: Range<i64>,
+    /// Records with this timestamp or a later one are left out of the slice.
+    pub until: Option<i64>,
 }
 
 impl Partition {
@@ -53,6 +55,7 @@ impl Partition {
             observed: Observed::default(),
             log: 0..0,
             slice: 0..0,
+            until: None,
         }
     }
 }
@@ -149,7 +152,8 @@ pub(crate) async fn refresh(client: &Client, partitions: impl Iterator<Item = &m
 
 fn select(all: &[TopicListing], patterns: &[TopicPattern]) -> Result<Vec<String>> {
     let (mut selected, mut skipped) = (BTreeSet::new(), BTreeSet::new());
-    for TopicPattern { text, pattern } in patterns {
+    // A topic that the user may not describe is invisible, which shows only if nothing else matches in its place.
+    for TopicPattern { text, pattern } in patterns.iter().flat_map(TopicPattern::alternatives) {
         let mut outcome = Err(CopyError::NoMatch { pattern: text.clone() });
         for topic in all {
             if !pattern.matches(&topic.name).map_err(|why| Error::kafka(why.to_string()))? {
@@ -157,7 +161,7 @@ fn select(all: &[TopicListing], patterns: &[TopicPattern]) -> Result<Vec<String>
             }
             // Vendors do not flag their internal topics, but a user's topic may have such a name too.
             let looks_internal = ["__", "_confluent"].iter().any(|prefix| topic.name.starts_with(prefix));
-            if is_internal(topic) || (looks_internal && topic.name != *text) {
+            if is_internal(topic) || (looks_internal && topic.name != text) {
                 skipped.insert(&topic.name);
                 outcome = outcome.map_err(|_| CopyError::OnlyInternal { pattern: text.clone() });
             } else {
@@ -196,5 +200,13 @@ mod tests {
         assert_eq!(selected(&["orders", "__mine"]).unwrap(), ["__mine", "orders"]);
         assert!(matches!(selected(&["orders", "order"]), Err(CopyError::NoMatch { .. })));
         assert!(matches!(selected(&["__consumer_offsets"]), Err(CopyError::OnlyInternal { .. })));
+    }
+
+    #[test]
+    fn each_alternative_must_match() {
+        assert!(matches!(selected(&["orders.*|users"]), Err(CopyError::NoMatch { pattern }) if pattern == "users"));
+        for pattern in ["orders|orders-dlq|", "orders(|-dlq|-retry)", "(?i)x|ORDERS.*", "orders[^|]*"] {
+            assert_eq!(selected(&[pattern]).unwrap(), ["orders", "orders-dlq"], "{pattern}");
+        }
     }
 }

@@ -11,6 +11,7 @@ use super::cursor::Cursor;
 use super::error::Result;
 use super::fetch::{Chunk, Fetch, Response, Wanted, batches};
 use super::offsets::{self, EARLIEST};
+use super::omission::Allowed;
 use super::plan;
 use super::progress::Progress;
 use ottla_base::errors::codes;
@@ -34,6 +35,7 @@ pub(super) struct Source<'a> {
     pub client: &'a Client,
     pub rate: Option<u64>,
     pub progress: &'a Progress,
+    pub allowed: Allowed<'a>,
 }
 
 pub(crate) struct Reader<'a> {
@@ -230,7 +232,7 @@ impl<'a> Reader<'a> {
         indexes.iter().try_for_each(|index| {
             let cursor = &mut self.cursors[*index];
             cursor.deadline = None;
-            cursor.out_of_range(starts.get(&cursor.partition.name).copied())
+            cursor.out_of_range(starts.get(&cursor.partition.name).copied(), self.source.allowed)
         })
     }
 
@@ -274,7 +276,8 @@ mod tests {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let properties = Properties::from([("bootstrap.servers".into(), listener.local_addr().unwrap().to_string())]);
         let client = Client::new(Config::admin(&properties).unwrap()).await.unwrap();
-        let source = Source { client: &client, rate: None, progress: &Progress::default() };
+        let source =
+            Source { client: &client, rate: None, progress: &Progress::default(), allowed: Allowed::default() };
         for (brokers, oversize_bytes, requests) in
             [(1, 0, 1), (7, 0, 7), (500, 0, 24), (9, 10 << 20, 2), (9, 99 << 20, 1)]
         {

@@ -1,7 +1,7 @@
-//! `--repartition`: moves the records of a topic to the partitions of their masked keys, and translates group offsets.
+//! Moves the records of a topic to the partitions of their masked keys, and translates group offsets.
 //!
-//! The masked lines of each source partition are spooled, because the partitioner is known only at the end. They are
-//! then merged as Kafka Streams reads partitions: the one whose next record has the lowest timestamp comes first.
+//! The partitioner is known only at the end, so the lines are first written with their old positions. If records move,
+//! the partitions are merged as Kafka Streams reads them: the one whose next record has the lowest timestamp comes first.
 //!
 //! Invariants
 //! - Two records of one source partition keep their order if they share a partition afterwards.
@@ -17,87 +17,107 @@ use super::plan::Topic;
 use super::progress::note;
 use super::spool::{PartId, PartReader, Spool, WRITE_BYTES};
 use crate::words::counted;
-use ottla_client::consumer::ConsumerRecord;
 use ottla_client::{Committed, TopicPartition};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, BufRead, BufReader, Read};
 
 /// The size of the read buffers of all source partitions.
 const READ_BYTES_MAX: usize = 8 << 20;
 
-/// The spooled records of each source partition.
+/// For each source partition, a spooled [`Head`] for every line.
 #[derive(Default)]
 pub(super) struct Sources(BTreeMap<i32, PartId>);
 
-/// What precedes a spooled line: its timestamp, its offset, and its `Targets`.
+/// The timestamp, the offset and the `Targets` of a record.
 type Head = [i64; 5];
 
 impl Sources {
-    /// `content` is a line without its position.
+    /// Precondition: this is called for all records of a topic, or for none.
     pub(super) fn append(
         &mut self,
         spool: &mut Spool,
         dir: &mut Directory,
-        record: &ConsumerRecord<'_>,
+        partition: i32,
+        timestamp: i64,
+        offset: i64,
         targets: Targets,
-        content: &[u8],
     ) -> Result<()> {
-        let part = *self.0.entry(record.partition.partition).or_insert_with(|| spool.add());
+        let part = *self.0.entry(partition).or_insert_with(|| spool.add());
         let [murmur2, crc32, fnv1a] = targets.map(i64::from);
-        let head: Head = [record.timestamp, record.offset, murmur2, crc32, fnv1a];
-        spool.append(dir, part, head.map(i64::to_le_bytes).as_flattened())?;
-        spool.append(dir, part, content)
+        let head: Head = [timestamp, offset, murmur2, crc32, fnv1a];
+        spool.append(dir, part, head.map(i64::to_le_bytes).as_flattened())
     }
 
-    /// Passes all records to `files`. Without `moves`, they keep their partitions and offsets.
-    pub(crate) async fn merge(
-        self,
+    /// With a partitioner, this rewrites the lines in `files`, and replaces the topic's slices and its groups' offsets.
+    pub(super) async fn finish(
+        mut self,
         spool: &mut Spool,
         dir: &mut Directory,
         files: &mut Files,
-        mut moves: Option<&mut Moves<'_>>,
+        partitioner: Option<Partitioner>,
+        topic: &mut Topic,
+        groups: &mut Groups,
     ) -> Result<()> {
-        let buffer_bytes = (READ_BYTES_MAX / self.0.len().max(1)).min(WRITE_BYTES);
-        let (mut queue, mut text) = (Queue::new(), Vec::new());
-        for (source, part) in self.0 {
-            enqueue(&mut queue, dir, source, Box::new(BufReader::with_capacity(buffer_bytes, spool.take(dir, part))))?;
+        let Some(partitioner) = partitioner else {
+            return self.0.into_values().try_for_each(|part| spool.take(dir, part).remove(dir));
+        };
+        let buffer_bytes = (READ_BYTES_MAX / 2 / self.0.len().max(1)).min(WRITE_BYTES);
+        let (mut moves, mut queue, mut text) = (Moves::new(partitioner, topic, groups), Queue::new(), Vec::new());
+        for (source, parts) in files.take() {
+            let heads = self.0.remove(&source).expect("every line has a head");
+            let heads = BufReader::with_capacity(buffer_bytes, spool.take(dir, heads));
+            let mut parts = VecDeque::from_iter(parts.into_iter().map(|part| spool.take(dir, part)));
+            let lines = BufReader::with_capacity(buffer_bytes, parts.pop_front().expect("a partition has a part"));
+            enqueue(&mut queue, dir, source, Box::new(Stream { heads, lines, parts }))?;
         }
-        while let Some(((_, source), ([_, offset, targets @ ..], mut reader))) = queue.pop_first() {
-            let targets = targets.map(|it| it as i32);
-            let (partition, offset) = moves.as_mut().map_or((source, offset), |it| it.place(source, offset, targets));
+        while let Some(((_, source), ([_, offset, targets @ ..], mut stream))) = queue.pop_first() {
+            let (partition, offset) = moves.place(source, offset, targets.map(|it| it as i32));
             text.clear();
-            line::write_position(partition, offset, &mut text)
-                .and_then(|()| reader.read_until(b'\n', &mut text))
-                .map_err(failure(dir.root()))?;
+            line::read_moved(&mut stream.lines, partition, offset, &mut text).map_err(failure(dir.root()))?;
             files.append(spool, dir, partition, &text)?;
-            enqueue(&mut queue, dir, source, reader)?;
+            enqueue(&mut queue, dir, source, stream)?;
             // A signal can cancel the copy only while it yields.
             tokio::task::coop::consume_budget().await;
         }
+        moves.finish(topic);
         Ok(())
     }
 }
 
-/// The next record of each source partition, by timestamp and partition.
-type Queue = BTreeMap<(i64, i32), (Head, Box<BufReader<PartReader>>)>;
+/// The remaining records of a source partition.
+struct Stream {
+    heads: BufReader<PartReader>,
+    lines: BufReader<PartReader>,
+    /// The parts that follow `lines`.
+    parts: VecDeque<PartReader>,
+}
 
-fn enqueue(queue: &mut Queue, dir: &mut Directory, source: i32, mut reader: Box<BufReader<PartReader>>) -> Result<()> {
-    let Some(head) = read_head(&mut reader).map_err(failure(dir.root()))? else { return reader.get_ref().remove(dir) };
-    queue.insert((head[0], source), (head, reader));
+/// The next record of each source partition, by timestamp and partition.
+type Queue = BTreeMap<(i64, i32), (Head, Box<Stream>)>;
+
+fn enqueue(queue: &mut Queue, dir: &mut Directory, source: i32, mut stream: Box<Stream>) -> Result<()> {
+    let is_part_read = stream.lines.fill_buf().map_err(failure(dir.root()))?.is_empty();
+    if is_part_read {
+        stream.lines.get_ref().remove(dir)?;
+        if let Some(next) = stream.parts.pop_front() {
+            *stream.lines.get_mut() = next;
+        } else {
+            return stream.heads.get_ref().remove(dir);
+        }
+    }
+    let head = read_head(&mut stream.heads).map_err(failure(dir.root()))?;
+    queue.insert((head[0], source), (head, stream));
     Ok(())
 }
 
-fn read_head(reader: &mut BufReader<PartReader>) -> io::Result<Option<Head>> {
-    if reader.fill_buf()?.is_empty() {
-        return Ok(None);
-    }
+fn read_head(reader: &mut BufReader<PartReader>) -> io::Result<Head> {
     let mut head = Head::default().map(i64::to_le_bytes);
     reader.read_exact(head.as_flattened_mut())?;
-    Ok(Some(head.map(i64::from_le_bytes)))
+    Ok(head.map(i64::from_le_bytes))
 }
 
 /// Assigns the new positions of a topic's records.
-pub(crate) struct Moves<'a> {
+struct Moves<'a> {
     partitioner: Partitioner,
     ends: Vec<i64>,
     groups: Vec<Group<'a>>,
@@ -115,7 +135,7 @@ struct Group<'a> {
 }
 
 impl<'a> Moves<'a> {
-    pub(crate) fn new(partitioner: Partitioner, topic: &Topic, groups: &'a mut Groups) -> Moves<'a> {
+    fn new(partitioner: Partitioner, topic: &Topic, groups: &'a mut Groups) -> Moves<'a> {
         let ends = vec![0; topic.partitions.len()];
         let groups = Vec::from_iter(groups.iter_mut().filter_map(|(name, offsets)| {
             let committed = |index: usize| Some(offsets.get(&TopicPartition::new(&topic.name, index as i32))?.offset);
@@ -140,7 +160,7 @@ impl<'a> Moves<'a> {
     }
 
     /// Replaces the topic's slices and the groups' offsets.
-    pub(crate) fn finish(self, topic: &mut Topic) {
+    fn finish(self, topic: &mut Topic) {
         for partition in &mut topic.partitions {
             partition.slice = 0..self.ends[partition.name.partition as usize];
         }

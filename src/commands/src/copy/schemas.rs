@@ -7,9 +7,9 @@ use super::catalog::{Catalog, DELETED, if_allowed, items};
 use super::error::{CopyError, Result};
 use super::fetch::Chunk;
 use super::lookups::CONCURRENT_REQUESTS;
+use super::omission::Allowed;
 use super::plan::Topic;
 use super::progress::note;
-use crate::words::some_of;
 use futures_util::{StreamExt, stream};
 use ottla_client::consumer::RecordView;
 use ottla_kafka_tools::console::schemas::{Schema, SchemaType};
@@ -65,21 +65,17 @@ impl Schemas {
         Ok(Schemas { catalog, listing: Listing::NotRequested })
     }
 
-    pub(crate) async fn add_topics(&mut self, topics: &[Topic]) -> Result<()> {
+    pub(super) async fn add_topics(&mut self, topics: &[Topic], allowed: Allowed<'_>) -> Result<()> {
         let subjects = topics.iter().flat_map(|topic| Side::BOTH.map(|side| side.subject(&topic.name)));
-        self.catalog.add_subjects(&Vec::from_iter(subjects)).await
+        self.catalog.add_subjects(&Vec::from_iter(subjects)).await?;
+        // `finish` would fail too, but only after all records are read.
+        self.catalog.omissions().into_iter().try_for_each(|it| allowed.require(it))
     }
 
-    pub(super) async fn finish(&mut self) -> Result<()> {
-        self.catalog.fill_gaps().await?;
-        if !self.catalog.denied.is_empty() {
-            note(&format!(
-                "The registry denies access to subject {}, or to its references. If it exists, the copy is missing \
-                 versions of it, which only new records would need.",
-                some_of(&Vec::from_iter(&self.catalog.denied))
-            ));
-        }
-        Ok(())
+    pub(super) async fn finish(&mut self, allowed: Allowed<'_>) -> Result<()> {
+        // The schemas that fill gaps were not selected, so they come after the check.
+        self.catalog.omissions().into_iter().try_for_each(|it| allowed.accept(it))?;
+        self.catalog.fill_gaps().await
     }
 
     /// Looks up the new ids in chunks. Each chunk comes with the index of its topic in `topics`.

@@ -12,18 +12,17 @@ use super::limits::{FILE_BYTES_MAX, SEED_BYTES_MAX};
 use super::line::{self, Line, POSITION_BYTES_MAX};
 use super::mask::may_be_long;
 use super::masking::Masking;
+use super::options::Repartition;
 use super::placement::Placement;
 use super::plan::Topic;
 use super::progress::note;
-use super::repartition::{Moves, Sources};
+use super::repartition::Sources;
 use super::schemas::{Resolved, framing, is_plausible};
 use super::spool::Spool;
 use crate::words::counted;
 use ottla_client::Error;
 use ottla_client::consumer::ConsumerRecord;
-use ottla_kafka_tools::console::schemas::Schema;
-use ottla_record::schema_id::{Framing, Side};
-use ottla_schema::Language;
+use ottla_record::schema_id::Side;
 
 /// The state that all topics share.
 pub(super) struct Output {
@@ -32,13 +31,13 @@ pub(super) struct Output {
     pub records: usize,
     /// The size of all records, as the loader counts it.
     pub seed_bytes: u64,
-    repartition: bool,
+    repartition: Repartition,
     spool: Spool,
     line: Vec<u8>,
 }
 
 impl Output {
-    pub(super) fn new(masking: Option<Masking>, dir: Directory, repartition: bool) -> Output {
+    pub(super) fn new(masking: Option<Masking>, dir: Directory, repartition: Repartition) -> Output {
         Output { masking, dir, records: 0, seed_bytes: 0, repartition, spool: Spool::default(), line: Vec::new() }
     }
 }
@@ -46,7 +45,6 @@ impl Output {
 pub(super) struct TopicWriter {
     files: Files,
     pub placement: Placement,
-    /// With `--repartition`, the records of a masked topic wait here until the end.
     sources: Sources,
     written: Written,
 }
@@ -101,13 +99,8 @@ impl TopicWriter {
         self.written.without_schema += usize::from(is_schema_missing);
         self.written.long_keys += usize::from(is_long && masked.is_none());
         self.written.altered += usize::from(headers.iter().any(|(key, _)| str::from_utf8(key).is_err()));
-        let line = Line {
-            timestamp: record.timestamp,
-            timestamp_type: record.timestamp_type,
-            payloads,
-            decoded: std::array::from_fn(|side| decode(schemas[side]?, payloads[side]?)),
-            headers: &headers,
-        };
+        let line =
+            Line { timestamp: record.timestamp, timestamp_type: record.timestamp_type, payloads, headers: &headers };
         let bytes = line.seed_bytes();
         self.written.record_bytes_max = self.written.record_bytes_max.max(bytes);
         self.written.records += 1;
@@ -122,40 +115,30 @@ impl TopicWriter {
         line::write_position(partition, record.offset, text).map_err(Error::from)?;
         let position_bytes = text.len();
         line.write(text).map_err(Error::from)?;
-        let content = &text[position_bytes..];
-        if POSITION_BYTES_MAX + content.len() > FILE_BYTES_MAX {
+        if POSITION_BYTES_MAX + text.len() - position_bytes > FILE_BYTES_MAX {
             return Err(CopyError::RecordTooLarge { partition: record.partition.clone(), offset: record.offset });
         }
-        let keys = masked.as_ref().map(|it| it.partition_keys(record.fields.key));
-        match keys.map(|[original, new]| self.placement.add(partition, original, new)) {
-            Some(targets) if *repartition => self.sources.append(spool, dir, record, targets, content),
-            _ => self.files.append(spool, dir, partition, text),
+        if let Some(masked) = masked.as_ref().filter(|_| *repartition != Repartition::Never) {
+            let [original, new] = masked.partition_keys(record.fields.key);
+            let targets = self.placement.add(partition, original, new);
+            self.sources.append(spool, dir, partition, record.timestamp, record.offset, targets)?;
         }
+        self.files.append(spool, dir, partition, text)
     }
 
-    /// Completes the files. If `--repartition` moves records, this replaces the topic's slices and its groups' offsets.
+    /// Completes the files. If records move, this replaces the topic's slices and its groups' offsets.
     pub(super) async fn finish(
         mut self,
         output: &mut Output,
         topic: &mut Topic,
         groups: &mut Groups,
     ) -> Result<Written> {
-        let Output { spool, dir, repartition, masking, .. } = output;
-        let mut moves = None;
-        match self.placement.partitioner() {
-            Some(partitioner) if *repartition => {
-                note(&self.placement.report(&topic.name, partitioner));
-                moves = Some(Moves::new(partitioner, topic, groups));
-            }
-            Some(partitioner) if let Some(masking) = masking => {
-                masking.misplaced.push((topic.name.clone(), self.placement.warning(&topic.name, partitioner)));
-            }
-            _ => {}
+        let Output { spool, dir, repartition, .. } = output;
+        let (partitioner, report) = self.placement.decide(&topic.name, *repartition);
+        if let Some(report) = report {
+            note(&report);
         }
-        self.sources.merge(spool, dir, &mut self.files, moves.as_mut()).await?;
-        if let Some(moves) = moves {
-            moves.finish(topic);
-        }
+        self.sources.finish(spool, dir, &mut self.files, partitioner, topic, groups).await?;
         self.written.files = self.files.finish(spool, dir).await?;
         if self.written.altered > 0 {
             note(&format!(
@@ -165,15 +148,5 @@ impl TopicWriter {
             ));
         }
         Ok(self.written)
-    }
-}
-
-/// Decodes a key or value for human readers. One that does not match its schema is still copied: it may be the bug.
-fn decode((schema, framing): (&Schema, Framing<'_>), bytes: &[u8]) -> Option<String> {
-    let body = bytes.get(framing.prefix_bytes..)?;
-    match schema {
-        Schema::Avro(schema) => schema.decode(body).ok(),
-        Schema::Protobuf(schema) => schema.decode(&[framing.indexes, body].concat()).ok(),
-        Schema::Json(schema) => schema.decode(body).ok(),
     }
 }
