@@ -102,9 +102,6 @@ func (c *Cluster) Stop() {
 	c.beforeStop()
 	for at := range c.urls {
 		c.setSilent(at+1, true)
-		if log, err := c.Log(at + 1); err == nil {
-			showNotice(log)
-		}
 	}
 	c.process.stop()
 }

@@ -37,7 +37,7 @@ type Options struct {
 	ChaosOnly string
 	// NoChaos disables chaos, whatever $OTTLA_CHAOS and the other options say.
 	NoChaos bool
-	// Strict gives clients Kafka's response wherever Ottla's is more lenient. By default, $OTTLA_STRICT decides.
+	// Strict gives clients Kafka's waits and its known bugs. By default, $OTTLA_STRICT decides.
 	Strict bool
 	// NoStrict disables strict mode, whatever $OTTLA_STRICT and Strict say.
 	NoStrict bool

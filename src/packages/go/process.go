@@ -143,7 +143,6 @@ func (p *process) run(spawned chan<- error, log *output) {
 		var line string
 		line, err = lines.ReadString('\n')
 		log.add(line)
-		showNotice(line)
 	}
 	_ = p.cmd.Wait() // the outcome is in ProcessState
 }

@@ -18,7 +18,7 @@ export interface Options {
   readonly chaos?: boolean | number;
   /** The kinds of fault to inject, such as `["evict"]`. It implies `chaos`. */
   readonly chaosOnly?: readonly string[];
-  /** Whether clients get Kafka's response wherever Ottla's is more lenient. By default, $OTTLA_STRICT decides. */
+  /** Whether clients get Kafka's waits and its known bugs. By default, $OTTLA_STRICT decides. */
   readonly strict?: boolean;
 }
 

@@ -6,7 +6,6 @@ const { once } = require("node:events");
 const { existsSync, readFileSync, unlinkSync } = require("node:fs");
 const { tmpdir } = require("node:os");
 const { join } = require("node:path");
-const { createInterface } = require("node:readline");
 // Not the global ones, which tests replace with fake timers.
 const { setTimeout, clearTimeout } = require("node:timers");
 const { promisify } = require("node:util");
@@ -15,7 +14,6 @@ const { connect } = require("./controls");
 const { holdSeconds, reportFailures, watch } = require("./failure");
 const { flagsOf } = require("./options");
 const { packed } = require("./packed");
-const { showNotice } = require("./strict");
 const { system } = require("./system");
 
 const PATIENCE_MS = 60_000;
@@ -127,11 +125,8 @@ async function startCluster(nodes = 3, settings = {}, options = {}) {
     runningNodes.add(Number(node));
     await admin.completeStart();
   };
-  const hasLog = (/** @type {number} */ node) => existsSync(join(directory, `node-${node}`, "log"));
-  const logged = () => address.split(",").map((_, at) => at + 1).filter(hasLog);
   const { report, beforeStop, forgetFaultCount } = watch(address, admin, directory, output, chaos?.howToRepeat);
   async function stop() {
-    logged().map(log).forEach(showNotice);
     await beforeStop();
     runningNodes.clear();
     await end("SIGTERM");
@@ -176,7 +171,6 @@ async function serve(words, id, settings, registryPort, adminListener) {
   const { child, log, end } = await run(program, [...words, ...flags, ...overrides], variables).catch((cause) => {
     throw new Error(`${program} cannot be run (OTTLA_BIN names the binary): ${cause.message}`, { cause });
   });
-  createInterface({ input: child.stdout }).on("line", showNotice);
   let address;
   // Fake timers leave this clock alone. Sleeps cannot be counted instead, because each takes up to 16 ms on Windows.
   const deadline = process.uptime() + PATIENCE_MS / 1000;

@@ -11,14 +11,14 @@ import threading
 import time
 from collections.abc import Iterable, Mapping
 from concurrent.futures import Future
-from contextlib import AbstractContextManager, suppress
+from contextlib import AbstractContextManager
 from pathlib import Path
 
 from ._chaos import Chaos, NoFaultWarning, choose_chaos
 from ._controls import ControlError, Controls, Fault, RecordsTimeout
 from ._failure import Server, hold_seconds
 from ._records import Produced, Record
-from ._strict import NOTICE, is_strict
+from ._strict import is_strict
 from ._system import system
 
 __all__ = ["Broker", "Cluster", "ControlError", "Controls", "Fault", "NoFaultWarning", "Produced", "Record",
@@ -45,7 +45,7 @@ class Broker(Server, AbstractContextManager["Broker"]):
     With `ui` it serves the web UI at `admin_url`.
     `chaos` injects faults: it is True, a seed, or False to ignore $OTTLA_CHAOS. `chaos_only`, such as ["evict"], limits
     the kinds of fault and implies `chaos`.
-    With `strict`, clients get Kafka's response wherever Ottla's is more lenient. None follows $OTTLA_STRICT.
+    With `strict`, clients get Kafka's waits and its known bugs. None follows $OTTLA_STRICT.
     """
 
     bootstrap_servers: str
@@ -123,7 +123,6 @@ class Broker(Server, AbstractContextManager["Broker"]):
             if self._janitor:
                 self._janitor.communicate(b"\n")
             self._is_stopped = True
-        self._find_notice()
         self._show_warnings()
 
     def __exit__(self, *raised: object) -> None:
@@ -134,9 +133,6 @@ class Broker(Server, AbstractContextManager["Broker"]):
 
     def _output(self) -> str:
         return self.log()
-
-    def _find_notice(self) -> None:
-        NOTICE.find_in(self.log())
 
 
 class Cluster(Server, AbstractContextManager["Cluster"]):
@@ -195,7 +191,6 @@ class Cluster(Server, AbstractContextManager["Cluster"]):
     def stop(self) -> None:
         """Ends all nodes and removes their data. A second call does nothing."""
         self._before_stop()
-        self._find_notice()
         self._is_stopped = True
         self._silent_nodes.update(range(1, len(self._urls) + 1))
         self._process.stop()
@@ -209,11 +204,6 @@ class Cluster(Server, AbstractContextManager["Cluster"]):
 
     def _output(self) -> str:
         return self._process.log()
-
-    def _find_notice(self) -> None:
-        for node in range(1, len(self._urls) + 1):
-            with suppress(OSError):
-                NOTICE.find_in(self.log(node))
 
     def _ask(self, action: str, node: int) -> None:
         done = subprocess.run([binary(), "cluster", action, str(node), f"--dir={self._directory}"], stdin=subprocess.DEVNULL,

@@ -1,8 +1,7 @@
-"""What a test run shows of its brokers: failure reports, the web UI, and the notice that recommends strict mode."""
+"""What a test run shows of its brokers: failure reports and the web UI."""
 
 from __future__ import annotations
 
-import atexit
 import os
 import re
 import sys
@@ -14,7 +13,6 @@ from pathlib import Path
 
 from ._chaos import Chaos, NoFaultWarning
 from ._controls import Controls
-from ._strict import NOTICE
 from ._system import system
 
 _WARNINGS_MAX = 20
@@ -34,7 +32,6 @@ class Watch:
     # A descriptor of standard error that pytest does not capture.
     stderr: int = 2
     is_interrupted: bool = False
-    is_notice_taken: bool = False
 
 
 WATCH = Watch()
@@ -82,9 +79,6 @@ class Server(Controls):
         return text.rstrip() or "No warnings and no failed requests."
 
     def _output(self) -> str:
-        raise NotImplementedError
-
-    def _find_notice(self) -> None:
         raise NotImplementedError
 
     def _ask_report(self, mark: int | None) -> dict[str, str]:
@@ -135,23 +129,6 @@ class Server(Controls):
         if not WATCH.is_under_pytest:
             print(f"ottla at {self.bootstrap_servers}\n{self._failure_report()}", file=sys.stderr)
         hold([self], f"{type(error).__name__}: {error}")
-
-
-def take_notice() -> str:
-    """Returns the notice that recommends strict mode, at most once. It also checks brokers that are still running."""
-    if WATCH.is_notice_taken:
-        return ""
-    for server in list(WATCH.servers):
-        server._find_notice()
-    WATCH.is_notice_taken = bool(NOTICE.text)
-    return NOTICE.text
-
-
-@atexit.register
-def _print_notice() -> None:
-    """Runs at exit, because a test runner may discard the output of a test that passes."""
-    if notice := take_notice():
-        print(notice, file=sys.stderr)
 
 
 def hold_seconds() -> int:

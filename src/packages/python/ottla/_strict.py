@@ -1,12 +1,8 @@
-"""Chooses strict mode, and keeps the broker's notice that recommends it."""
+"""Chooses strict mode."""
 
 from __future__ import annotations
 
 import os
-import re
-from dataclasses import dataclass
-
-_NOTICE_LINE = re.compile(r"^\[[^\]\n]*\] INFO (.*) \(ottla\.strict\)$", re.MULTILINE)
 
 
 def is_strict(option: bool | None) -> bool:
@@ -18,17 +14,3 @@ def is_strict(option: bool | None) -> bool:
     if word in ("", "0", "false", "no", "off"):
         return False
     raise ValueError(f"{name} is {value!r}: expected true, false, 1 or 0")
-
-
-@dataclass
-class Notice:
-    """The first notice that a client received a response which is more lenient than Kafka's."""
-
-    text: str = ""
-
-    def find_in(self, log: str) -> None:
-        if not self.text and (found := _NOTICE_LINE.search(log)):
-            self.text = f"ottla: {found[1]}"
-
-
-NOTICE = Notice()

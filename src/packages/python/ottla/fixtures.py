@@ -7,8 +7,7 @@ from typing import Any
 import pytest
 
 from . import Broker, Cluster
-from ._failure import WATCH, hold, hold_seconds, take_notice
-from ._strict import NOTICE
+from ._failure import WATCH, hold, hold_seconds
 
 
 @pytest.fixture
@@ -125,21 +124,3 @@ def pytest_runtest_makereport(item: pytest.Item, call: Any) -> Generator[None, A
         hold(servers, f"{item.nodeid} failed" + (f": {call.excinfo.exconly()}" if call.excinfo else ""))
     if WATCH.is_interrupted:
         item.session.shouldstop = "Ctrl-C"
-
-
-@pytest.hookimpl(trylast=True)
-def pytest_sessionfinish(session: pytest.Session) -> None:
-    """An xdist worker has no terminal, so it sends its notice to the controller."""
-    if hasattr(session.config, "workeroutput"):
-        session.config.workeroutput["ottla_notice"] = take_notice()
-
-
-@pytest.hookimpl(optionalhook=True)
-def pytest_testnodedown(node: Any) -> None:
-    """Receives the notice of an xdist worker. A worker that has crashed has no output."""
-    NOTICE.text = NOTICE.text or getattr(node, "workeroutput", {}).get("ottla_notice", "")
-
-
-def pytest_terminal_summary(terminalreporter: Any) -> None:
-    if notice := take_notice():
-        terminalreporter.write_line(notice)

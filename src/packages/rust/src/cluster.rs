@@ -107,7 +107,6 @@ impl Cluster {
         failure::warn_if_no_fault(&self.controls);
         self.home.keep_warnings();
         (1..=self.nodes).for_each(|node| self.controls.set_silent(node));
-        (1..=self.nodes).filter_map(|node| self.log(node).ok()).for_each(|log| strict::show_notice(&log));
         *lock(&self.process) = None;
     }
 

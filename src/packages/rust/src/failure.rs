@@ -154,7 +154,7 @@ fn test_name() -> String {
 }
 
 /// Goes around the test harness, which holds `eprintln!` back, and around nextest, which holds all output back.
-pub(crate) fn tell_user(text: &str) {
+fn tell_user(text: &str) {
     let _ = io::stderr().write_all(text.as_bytes());
     if !io::stderr().is_terminal() {
         let _ = File::options().write(true).open(system::TERMINAL).and_then(|mut tty| tty.write_all(text.as_bytes()));

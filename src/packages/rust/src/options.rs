@@ -88,7 +88,7 @@ impl Options {
         self
     }
 
-    /// Gives clients Kafka's response wherever Ottla's is more lenient. By default, `OTTLA_STRICT` decides.
+    /// Gives clients Kafka's waits and its known bugs. By default, `OTTLA_STRICT` decides.
     pub fn strict(mut self) -> Options {
         self.strict = Some(true);
         self

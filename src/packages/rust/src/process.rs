@@ -4,7 +4,7 @@
 //! `--stop-with-parent` watches is a thread, and a broker in a `static` must outlive the test that used it first.
 
 use crate::options::flag;
-use crate::{Error, Options, PATIENCE, Result, lock, strict, system};
+use crate::{Error, Options, PATIENCE, Result, lock, system};
 use std::ffi::{OsStr, OsString};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -197,7 +197,6 @@ pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
 fn collect(reader: impl Read, output: &Output) {
     for line in BufReader::new(reader).split(b'\n').map_while(io::Result::ok) {
         let line = format!("{}\n", String::from_utf8_lossy(&line));
-        strict::show_notice(&line);
         lock(output).push_str(&line);
     }
 }

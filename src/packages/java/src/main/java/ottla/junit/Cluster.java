@@ -163,9 +163,6 @@ public final class Cluster extends Controls implements AutoCloseable {
         warnIfNoFault();
         for (int node = 1; node <= urls().size(); node++) {
             silentNodes.add(node);
-            if (Files.exists(directory.resolve("node-" + node + "/log"))) {
-                log(node).lines().forEach(Strict::showNotice);
-            }
         }
         run.stop();
     }

@@ -99,7 +99,7 @@ public final class Options {
         return withChaosSettings("false", chaosOnly);
     }
 
-    /** Gives clients Kafka's response wherever Ottla's is more lenient. By default, OTTLA_STRICT decides. */
+    /** Gives clients Kafka's waits and its known bugs. By default, OTTLA_STRICT decides. */
     public Options withStrict() {
         return withStrictSetting("true");
     }

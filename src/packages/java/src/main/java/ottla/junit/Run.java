@@ -154,10 +154,7 @@ final class Run {
             Process child = Binary.spawn(words, variables);
             spawned.complete(child);
             try (var output = new BufferedReader(new InputStreamReader(child.getInputStream(), StandardCharsets.UTF_8))) {
-                output.lines().forEach(line -> {
-                    log.append(line + "\n");
-                    Strict.showNotice(line);
-                });
+                output.lines().forEach(line -> log.append(line + "\n"));
             }
         } catch (IOException | RuntimeException error) {
             spawned.completeExceptionally(error);
