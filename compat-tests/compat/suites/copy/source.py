@@ -59,6 +59,8 @@ COMPARED: dict[str, Settings] = {
     **{codec: {"compression.type": codec} for codec in CODECS},
 }
 OTHER_TOPICS = [*orders.TOPICS, "evolved", "customers", "keyed", "undecodable", "bulk", "large"]
+# The topic `transactions` has one that stays open.
+NO_WAIT = "--allow-missing open-transactions"
 PARTITIONS = {"events": 2, "transactions": 3, "trimmed": 3}
 # Most of these change if they pass through a YAML or JSON parser as anything but text.
 TEXTS = [

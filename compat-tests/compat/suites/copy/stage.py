@@ -42,7 +42,8 @@ class Copy:
 
     @property
     def output(self) -> str:
-        return self.log.read_text()
+        """Omits the case's directory, whose random name could contain a text that a case looks for."""
+        return self.log.read_text().replace(str(self.log.parent), ".")
 
     def succeeds(self) -> "Copy":
         assert self.process.wait(TIMEOUT_SECONDS) == 0 and self.seed.exists(), self.output
@@ -62,7 +63,7 @@ class Copy:
         forms = [text.encode() for text in texts]
         # Base64 encodes groups of three bytes, so a text has three encodings. Their last group depends on what follows.
         forms += [base64.b64encode(form[skipped:])[:-4] for form in forms for skipped in range(3)]
-        contents = self.files() | {"output": self.log.read_bytes()}
+        contents = self.files() | {"output": self.output.encode()}
         return [name for name, content in contents.items() if any(form in content for form in forms)]
 
 

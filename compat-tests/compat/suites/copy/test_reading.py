@@ -77,7 +77,7 @@ def test_little_is_read_past_the_end(stage):
     producer = Producer(source.settings | {"batch.num.messages": 10})
     for partition in range(4):
         write(producer, "t", numbered("x" * 1000, 2000), partition)
-    copy, proxy = through_proxy(stage, source, f"--topic t --until {PAST_MS + 100_000}")
+    copy, proxy = through_proxy(stage, source, f"--topic t --until {PAST_MS + 100_000} --grace 0s")
     same(len(lines(copy)), 400)
     assert proxy.fetched_bytes < 600_000, proxy.fetched_bytes
 
@@ -159,7 +159,7 @@ def test_a_timeout_is_not_a_gap(stage):
         copy.fails("Cannot read t-0 at offset 1")
 
 
-def test_retention_moves_the_start_but_leaves_no_hole(stage):
+def test_retention_moves_the_start_on_request_but_leaves_no_hole(stage):
     source = with_topics(stage.plain().start(), ["t"])
     write(Producer(source.settings | {"batch.num.messages": 1}), "t", numbered("x" * 20_000, 10))
 
@@ -171,12 +171,14 @@ def test_retention_moves_the_start_but_leaves_no_hole(stage):
 
         return through_proxy(stage, source, f"--topic t {option}", hook=hook)[0]
 
-    copy = deleting(0, 2)
+    allowed = "--allow-missing deleted-records"
+    deleting(0, 1).fails(f"deleted before they could be read.*{allowed}")
+    copy = deleting(1, 2, allowed)
     same([line["offset"] for line in lines(copy)], list(range(2, 10)))
-    assert "starts at offset 2 instead of 0" in copy.output, copy.output
-    same([line["offset"] for line in lines(deleting(4, 5, "--last 7"))], list(range(5, 10)))
-    deleting(6, 8).fails("deleted before they could be read")
-    deleting(9, 10, "--last 1").fails("deleted before they could be read")
+    assert "starts at offset 2 instead of 1" in copy.output, copy.output
+    same([line["offset"] for line in lines(deleting(4, 5, f"--last 7 {allowed}"))], list(range(5, 10)))
+    deleting(6, 8, allowed).fails("deleted before they could be read")
+    deleting(9, 10, f"--last 1 {allowed}").fails("deleted before they could be read")
 
 
 def test_the_estimate_allows_for_compression_and_headers(stage):
@@ -210,3 +212,27 @@ def test_markers_and_aborted_records_do_not_decide_since_and_until(stage):
     for options, numbers in cases.items():
         copy, _ = through_proxy(stage, source, f"--topic t {options}")
         same([line["key"] for line in lines(copy)], [f"k{n}" for n in numbers])
+
+
+def test_until_finds_the_records_after_one_from_a_fast_clock(stage):
+    source, records = with_topics(stage.plain().start(), ["t"]), numbered("x", 100)
+    records[5]["timestamp"] += 2 * 3_600_000
+    write(Producer(source.settings), "t", [*records, {"key": "k100", "timestamp": PAST_MS}])
+    before = [*range(5), *range(6, 80), 100]
+    cases = {"": before, "--last 76": before[-76:], "--grace 3h": before, "--grace 1h": before[:5]}
+    for option, numbers in cases.items():
+        copy, _ = through_proxy(stage, source, f"--topic t --until {PAST_MS + 80_000} {option}")
+        same([line["key"] for line in lines(copy)], [f"k{n}" for n in numbers])
+
+
+def test_the_copy_waits_for_an_open_transaction(stage):
+    source = with_topics(stage.plain().start(), ["t"])
+    producer, records = Producer(source.settings | {"transactional.id": "slow"}), numbered("x", 5)
+    producer.init_transactions(TIMEOUT.seconds)
+    producer.begin_transaction()
+    write(producer, "t", records[:2])
+    write(Producer(source.settings), "t", records[2:])
+    copy, _ = through_proxy(stage, source, "--topic t")
+    TIMEOUT.until("the wait", lambda: "for an open transaction in t-0" in copy.output)
+    producer.commit_transaction(TIMEOUT.seconds)
+    same([line["offset"] for line in lines(copy)], list(range(5)))

@@ -7,11 +7,11 @@ from confluent_kafka import Producer
 from compat.harness import same
 from compat.support.reader import TIMEOUT, Client
 
-from .source import CODECS, COMPARED, DROPPED, write
-from .stage import same_items
+from .source import CODECS, COMPARED, DROPPED, NO_WAIT, write
+from .stage import login, same_items
 
 ALL = "|".join(COMPARED)
-EVERYTHING = f"--topic {ALL} --group billing"
+EVERYTHING = f"--topic {ALL} --group billing {NO_WAIT}"
 
 
 def compare_everything(stage, broker):
@@ -64,7 +64,7 @@ def test_reset(stage):
 
 
 def compare_with_kcat(topics, stage):
-    client = stage.copied(" ".join(f"--topic {topic}" for topic in topics))
+    client = stage.copied(" ".join([NO_WAIT, *(f"--topic {topic}" for topic in topics)]))
     same({topic for topic, _ in client.partitions("[^_].*")}, set(topics))
     stage.compare(client, "|".join(topics))
     for topic in topics:
@@ -83,8 +83,13 @@ test_every_codec = partial(compare_with_kcat, CODECS)
 test_a_record_above_the_default_size_limit = partial(compare_with_kcat, ["large"])
 
 
+def test_a_transaction_that_stays_open_fails_the_copy(stage):
+    config = login("reader") | {"request.timeout.ms": "5000", "default.api.timeout.ms": "5000"}
+    stage.copy("--topic transactions", config).fails(rf"ends the copy early in transactions-1 \(.*{NO_WAIT}")
+
+
 def test_a_new_record_gets_the_sources_next_offset(stage):
-    client = stage.copied("--topic transactions|trimmed")
+    client = stage.copied(f"--topic transactions|trimmed {NO_WAIT}")
     producer = Producer(client.settings)
     ends = [(*partition, end) for partition, (_, end) in stage.source.watermarks("transactions|trimmed").items()]
     for topic, partition, _ in ends:
@@ -109,7 +114,7 @@ def test_a_group_resumes_at_the_same_record(stage):
 
 
 def test_group_positions_are_clamped_to_the_copy(stage):
-    client = stage.copied("--topic events|transactions --last 5 --group billing --group audit")
+    client = stage.copied(f"--topic events|transactions --last 5 --group billing --group audit {NO_WAIT}")
     positions = client.committed("billing") | client.committed("audit")
     wanted = {("events", 0): 15, ("events", 1): 3, ("transactions", 1): 20}
     same({partition: offset for partition, (offset, _) in positions.items()}, wanted)
@@ -130,7 +135,8 @@ test_since = partial(compare_slice, "--since 2020-01-01T00:00:12Z", [12, 3])
 def test_last_counts_only_committed_records(stage):
     committed = stage.source.records("transactions")
     first, second = ([record for record in committed if record.partition == index] for index in (0, 1))
-    same_items(stage.copied("--topic transactions --last 3").records("transactions"), first[-3:] + second[-3:])
+    client = stage.copied(f"--topic transactions --last 3 {NO_WAIT}")
+    same_items(client.records("transactions"), first[-3:] + second[-3:])
 
 
 def test_dropped_settings_are_listed_and_records_do_not_expire(stage):

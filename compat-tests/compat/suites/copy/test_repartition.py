@@ -69,22 +69,21 @@ def test_a_streams_join_has_as_many_results_in_the_copy_as_in_the_source(stage):
     fill(source, "users", events(100, 100) + deleted)
     orders = events(600, 120, PAST_MS + 1000)
     fill(source, "orders", [order | {"key": None, "partition": n % 6} for n, order in enumerate(orders)])
-    kept = copy_of(stage, source, "--topic users|orders --mask-all").succeeds()
-    assert "Add --repartition" in kept.output.splitlines()[-1], kept.output
-    moved = copy_of(stage, source, "--topic users|orders --mask-all --repartition")
+    moved = copy_of(stage, source, "--topic users|orders --mask-all")
     loaded = stage.load(moved).bootstrap
     same(moved.containing("@mail.test"), [])
     same(joined(stage, 600, [source.bootstrap, loaded]), [450, 450])
 
 
-def test_a_streams_join_matches_every_order_or_the_copy_warns(stage):
+def test_a_streams_join_matches_every_order_unless_the_records_stay(stage):
     source = start_source(stage)
     fill(source, "users", events(120, 120))
     orders = events(600, 120, PAST_MS + 1000)
     fill(source, "orders", [order | {"key": None, "partition": n % 6} for n, order in enumerate(orders)])
-    kept, moved = (copy_of(stage, source, f"--topic users|orders {MASKS} {more}") for more in ("", "--repartition"))
+    line = f"--topic users|orders {MASKS} {fixed_secret(stage)}"
+    kept, moved = (copy_of(stage, source, f"{line} {more}") for more in ("--no-repartition", ""))
     brokers = [stage.load(copy).bootstrap for copy in (kept, moved)]
-    (misplaced,) = re.findall(r"Topic users has (\d+) records whose masked key.*--repartition", kept.output)
+    (misplaced,) = re.findall(r"Topic users: moved (\d+) records .*--no-repartition", moved.output)
     same(joined(stage, 600, brokers), [600 - 5 * int(misplaced), 600])
     same(re.findall(r"Topic (\w+): moved .* offsets now start at 0", moved.output), ["users"])
 
@@ -94,15 +93,18 @@ def test_masked_keys_follow_the_partitioner_of_the_source(stage):
     for name in ("murmur2", "consistent", "fnv1a"):
         fill(source, name, events(300), name)
     fill(source, "custom", [event | {"partition": n % 6} for n, event in enumerate(events(300))])
-    copy = copy_of(stage, source, f"--topic .* {MASKS} --repartition")
-    local = Client(stage.load(copy).bootstrap)
-    for name in ("murmur2", "consistent", "fnv1a", "custom"):
+    default, forced = (copy_of(stage, source, f"--topic .* {MASKS} {more}") for more in ("", "--repartition"))
+    moved, all_moved = (Client(stage.load(copy).bootstrap) for copy in (default, forced))
+    places = [[(it.partition, it.offset, number(it)) for it in each.records("custom")] for each in (moved, source)]
+    same_items(places[0], places[1])
+    same(re.findall(r"topic (\w+) follow no known partitioner.*--repartition", default.output), ["custom"])
+    for name, local in (("murmur2", moved), ("consistent", moved), ("fnv1a", moved), ("custom", all_moved)):
         records = local.records(name)
         same(sorted(map(number, records)), list(range(300)))
         again = [{"key": it.key, "value": it.value, "timestamp": it.timestamp[1]} for it in sorted(records, key=number)]
         fill(local, f"{name}-again", again, name.replace("custom", "murmur2"))
         same_items([it[1:] for it in records], [it[1:] for it in local.records(f"{name}-again")])
-    same(re.findall(r"Topic (\w+): .*custom partitioner", copy.output), ["custom"])
+    same(re.findall(r"Topic (\w+): .*custom partitioner", forced.output), ["custom"])
 
 
 def test_a_topic_with_few_keys_stays_co_partitioned(stage):
@@ -112,7 +114,7 @@ def test_a_topic_with_few_keys_stays_co_partitioned(stage):
     crc32, murmur2 = ({(number(it), it.partition) for it in source.records(name)} for name in ("many", "java"))
     fill(source, "few", [events(60)[n] for n, _ in sorted(crc32 & murmur2)], "consistent")
     both, alone, mixed = (
-        copy_of(stage, source, f"--topic {topics} {MASKS} --repartition {fixed_secret(stage)}").succeeds()
+        copy_of(stage, source, f"--topic {topics} {MASKS} {fixed_secret(stage)}").succeeds()
         for topics in ("few|many", "few", "java|many")
     )
     local = Client(stage.load(both).bootstrap)
@@ -125,7 +127,7 @@ def test_a_topic_with_few_keys_stays_co_partitioned(stage):
 def test_one_partition_is_spread_but_records_without_a_key_stay(stage):
     source = start_source(stage)
     fill(source, "t", events(120) + [event | {"key": None, "partition": 2} for event in events(5)])
-    local = Client(stage.load(copy_of(stage, source, f"--topic t --partition 2 {MASKS} --repartition")).bootstrap)
+    local = Client(stage.load(copy_of(stage, source, f"--topic t --partition 2 {MASKS}")).bootstrap)
     records = local.records("t")
     same(sorted(map(number, records)), sorted(number(it) for it in source.records("t") if it.partition == 2))
     same([it.partition for it in records if it.key is None], [2] * 5)
@@ -135,7 +137,7 @@ def test_a_key_keeps_its_order_against_its_timestamps(stage):
     source = start_source(stage)
     records = [event | {"timestamp": PAST_MS + n * 37 % 101} for n, event in enumerate(events(300))]
     fill(source, "t", records + [event | {"value": None} for event in events(60)])
-    local = Client(stage.load(copy_of(stage, source, f"--topic t {MASKS} --repartition")).bootstrap)
+    local = Client(stage.load(copy_of(stage, source, f"--topic t {MASKS}")).bootstrap)
     histories: dict[object, list[int]] = {}
     for record in local.records("t"):
         histories.setdefault((record.partition, record.key), []).append(number(record) if record.value else -1)
@@ -150,7 +152,7 @@ def test_a_group_skips_nothing_and_its_repeats_are_counted(stage):
     for name, offsets in groups.items():
         with source.consumer(name) as consumer:
             consumer.commit(offsets=[TopicPartition("t", *each) for each in offsets.items()], asynchronous=False)
-    copy = copy_of(stage, source, f"--topic t {MASKS} --repartition --group done --group uneven --group partial")
+    copy = copy_of(stage, source, f"--topic t {MASKS} --group done --group uneven --group partial")
     local = Client(stage.load(copy).bootstrap)
     for name, offsets in groups.items():
         unread = {number(it) for it in source.records("t") if it.offset >= offsets.get(it.partition, 0)}
@@ -164,7 +166,7 @@ def test_a_topic_without_masked_keys_keeps_its_offsets(stage):
     source = start_source(stage)
     fill(source, "t", [event | {"key": f"k{n}"} for n, event in enumerate(events(300))])
     line = f"--topic t --last 10 --mask email {fixed_secret(stage)}"
-    plain, moved = (copy_of(stage, source, f"{line} {more}").succeeds() for more in ("", "--repartition"))
+    plain, moved = (copy_of(stage, source, f"{line} {more}").succeeds() for more in ("--no-repartition", ""))
     same(moved.files(), plain.files())
     assert "partitioner" not in plain.output + moved.output
 
@@ -173,7 +175,7 @@ def test_more_partitions_than_open_files(stage):
     source = start_source(stage)
     # The records exceed the writer's buffers, so they pass through temporary files.
     fill(source, "t", events(1000, 1000, padding="x" * 20_000), partitions=100)
-    for options in ("", f"{MASKS} --repartition"):
+    for options in ("", MASKS):
         copy = copy_of(stage, source, f"--topic t {options}")
         resource.prlimit(copy.process.pid, resource.RLIMIT_NOFILE, (48, 48))
         files = copy.succeeds().files()

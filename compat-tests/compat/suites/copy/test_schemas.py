@@ -48,14 +48,17 @@ def test_a_deleted_version_stays_deleted_and_readable(stage):
     same(broker.registry.get("/subjects/evolved-value/versions?deleted=true"), [1, 4])
 
 
-def test_bytes_that_only_resemble_a_schema_id_are_copied(stage):
-    stage.compare(stage.copied(f"--topic unusual {stage.with_registry}"), "unusual")
+def test_an_unknown_schema_id_is_copied_only_on_request(stage):
+    line = f"--topic unusual {stage.with_registry}"
+    stage.copy(line).fails("Topic unusual seems to have schema ids in 1 record.*--allow-missing schemas")
+    stage.compare(stage.copied(f"{line} --allow-missing schemas"), "unusual")
 
 
-def test_records_are_readable_in_the_files(stage):
+def test_a_line_has_each_value_once(stage):
     files = stage.copy(f"--topic orders-.* {stage.with_registry}").succeeds().files()
     lines = [line for name, content in files.items() if name.endswith(".jsonl") for line in content.splitlines()]
-    same([json.loads(line).get("value_decoded") for line in lines], orders.ORDERS * 3)
+    counts = [sum(name.startswith("value") for name in json.loads(line)) for line in lines]
+    same(counts, [1] * len(orders.ORDERS) * 3)
 
 
 def test_a_moved_copy_enables_the_registry_of_ottla_run(stage):

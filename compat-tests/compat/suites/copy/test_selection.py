@@ -9,6 +9,7 @@ from compat.harness import same
 from compat.support.reader import TIMEOUT, Client
 
 from .orders import CURRENT_ID
+from .source import NO_WAIT
 from .stage import login, same_items
 
 UNTIL = "--until 2020-01-01T00:00:06Z"
@@ -49,16 +50,28 @@ def test_an_empty_selection_is_reported(stage):
 
 def test_settings_that_may_not_be_read_are_assumed(stage):
     topics = "events|compacted|appended|transactions|trimmed|large"
-    copy = stage.copy(f"--topic {topics}", login("noconfigs"))
+    copy = stage.copy(f"--topic {topics} {NO_WAIT}", login("noconfigs"))
     says(copy, "DESCRIBE_CONFIGS", "assumes cleanup.policy=delete", "has every key")
     same(re.findall(r"Topic (\w+) has gaps", copy.output), ["compacted"])
     client = Client(stage.load(copy).bootstrap)
     stage.compare(client, topics)
     same(client.config("appended")["message.timestamp.type"], "LogAppendTime")
-    says(stage.copy("--topic compacted --last 2", login("noconfigs")), "misses the keys outside the slice")
 
 
-def copy_with_grant(stage, allowed):
+def test_a_topic_that_may_be_compacted_is_sliced_only_on_request(stage):
+    for option in ("--last 2", "--since 2020-01-01", UNTIL):
+        stage.copy(f"--topic compacted {option}", login("noconfigs")).fails("DESCRIBE_CONFIGS.*--allow-missing keys")
+    copy = stage.copy("--topic compacted --last 2 --allow-missing keys", login("noconfigs"))
+    says(copy, "misses the keys outside the slice")
+
+
+def test_a_missing_topic_or_group_fails_the_copy(stage):
+    stage.copy("--topic events|absent").fails("No topic matches --topic absent")
+    stage.copy("--topic events --group typo").fails("Group typo .*--allow-missing groups")
+    says(stage.copy("--topic events --group typo --allow-missing groups"), "Group typo has no committed offsets")
+
+
+def copy_with_grant(stage, allowed, option="--allow-missing schemas"):
     """Copies through a registry that denies all other paths, whether or not they exist."""
 
     class Handler(BaseHTTPRequestHandler):
@@ -73,10 +86,15 @@ def copy_with_grant(stage, allowed):
     server = stage.stack.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), Handler))
     threading.Thread(target=server.serve_forever, daemon=True).start()
     stage.stack.callback(server.shutdown)
-    return stage.copy(f"--topic evolved --schema-registry http://127.0.0.1:{server.server_port}")
+    return stage.copy(f"--topic evolved --schema-registry http://127.0.0.1:{server.server_port} {option}")
 
 
-def test_only_the_schemas_of_the_records_must_be_readable(stage):
+def test_a_denied_subject_or_compatibility_level_fails_the_copy(stage):
+    copy_with_grant(stage, "/schemas|/config", "").fails("denies access to subject .*--allow-missing schemas")
+    copy_with_grant(stage, "/schemas|/subjects", "").fails("level of subject evolved-value.*--allow-missing schemas")
+
+
+def test_on_request_only_the_schemas_of_the_records_must_be_readable(stage):
     path = f"/schemas/ids/{CURRENT_ID}"
     for allowed in (r"/subjects/evolved-value/|/schemas/ids/\d+\?", "/schemas/ids/"):
         copy = copy_with_grant(stage, allowed)

@@ -58,7 +58,7 @@ def test_registry_requests_overlap(stage):
             return error.code, error.read()
 
     copy, _ = through_proxy(stage, source, f"--topic t.* --schema-registry {http_mock(stage, wait_for_all_topics)}")
-    same([line["value_decoded"] for line in lines(copy)], ["A"] * 3)
+    same((len(lines(copy)), len(list(copy.directory.glob("schemas/*")))), (3, 3))
     assert barriers and not any(barrier.broken for barrier in barriers.values()), barriers
 
 
