@@ -41,25 +41,6 @@ macro_rules! leniencies {
 
 // Each comment has two paragraphs: what Ottla does by default, and the manual's text on what strict mode does instead.
 leniencies! {
-    /// The request that triggers a topic's auto-creation gets the topic, not an error. A topic that has been
-    /// deleted since startup is first reported as unknown, and recreated 250 ms later.
-    ///
-    /// A Metadata request that auto-creates a topic gets UNKNOWN_TOPIC_OR_PARTITION, or LEADER_NOT_AVAILABLE with
-    /// `--as-version` 3.2 or older.
-    AutoCreation = "auto-creation",
-    /// The FindCoordinator request that creates an internal topic gets the coordinator, not an error.
-    ///
-    /// The first FindCoordinator request for a group, a transaction or share state gets COORDINATOR_NOT_AVAILABLE.
-    FirstCoordinator = "first-coordinator",
-    /// A node's first InitProducerId request waits for a block of producer ids.
-    ///
-    /// A node's first InitProducerId request gets COORDINATOR_LOAD_IN_PROGRESS, except with `--as-version` 3.5 or
-    /// older.
-    FirstProducerId = "first-producer-id",
-    /// Ottla sorts some lists that Kafka returns in hash order.
-    ///
-    /// Topics, a group's offsets, ACLs and quotas are listed in hash order instead of sorted.
-    SortedLists = "sorted-lists",
     /// The development defaults set `group.initial.rebalance.delay.ms` to 0.
     ///
     /// `group.initial.rebalance.delay.ms` defaults to 3000, even where Ottla's development default is 0.
@@ -105,23 +86,11 @@ leniencies! {
     ///
     /// Errors to a share consumer name broker 0 as the leader, which can stall franz-go before 1.22.3.
     ShareLeaderHint = "share-leader-hint",
-    /// With `--as-version`, topics have the current release's settings, defaults and bounds.
+    /// A client may set topic settings that Apache Kafka does not have, except on a development node without a schema
+    /// registry.
     ///
-    /// With `--as-version`, topics have that release's settings, defaults and bounds.
-    NewerTopicSettings = "newer-topic-settings",
-    /// With `--as-version` 3.6 or earlier, `min.insync.replicas` is capped at the number of replicas.
-    ///
-    /// With `--as-version` 3.6 or older, `acks=all` gets NOT_ENOUGH_REPLICAS if a topic has fewer replicas than
-    /// `min.insync.replicas`.
-    CappedMinIsr = "capped-min-isr",
-    /// A client may set topic settings that Apache Kafka does not have.
-    ///
-    /// Setting a topic's `confluent.*` validation settings gets INVALID_CONFIG.
+    /// Setting a topic's `confluent.*` validation settings gets INVALID_CONFIG, even with a schema registry.
     ExtraTopicSettings = "extra-topic-settings",
-    /// An ACL request with the code UNKNOWN gets a response.
-    ///
-    /// An ACL request with the code UNKNOWN closes the connection.
-    UnknownAclCode = "unknown-acl-code",
     /// A SCRAM client may repeat its nonce, as librdkafka did before 2.6.1.
     ///
     /// librdkafka before 2.6.1 cannot use SCRAM, unless `--as-version` is below 4.0.

@@ -2,8 +2,8 @@
 //!
 //! In reading order: [`Cause`] and [`Repeats`] (rejections, and the limit on their log lines); [`Event`] (what a node
 //! sees), [`Watch`] (one connection), [`Observations`] and `groups` (one node's tables); [`diagnose`] (the rules).
-//! `activity` is separate: it reports what happened to the records, without rules. `strict` names the rule of strict mode
-//! behind an error, and `retries` finds the failures that a client has overcome.
+//! `activity` is separate: it reports what happened to the records, without rules.
+//! `retries` finds the failures that a client has overcome.
 //!
 //! Pure: the caller passes the time, and owns each value. A leader and a coordinator each see half of what a consumer
 //! does, so the rules run on request, over the observations of all nodes.
@@ -23,7 +23,6 @@ mod observations;
 mod repeats;
 pub mod retries;
 mod rules;
-pub mod strict;
 mod table;
 #[cfg(test)]
 mod tests;

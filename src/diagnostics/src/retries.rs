@@ -1,4 +1,4 @@
-//! Failures that matter only until the client succeeds, such as the errors of a first use under `--strict`.
+//! Failures that matter only until the client succeeds, such as the error of a topic's auto-creation.
 //!
 //! Healthy clients get these too, and they would look like the cause of a test's failure. A client is known by its id,
 //! because it often retries on another connection.

@@ -84,6 +84,17 @@ pub fn hash_order_of_indexes(count: usize, initial_capacity: usize, hash: &dyn F
     order
 }
 
+/// Orders `items` as Kafka's `TimelineHashMap` hands them out after they were put into it in their present order.
+pub fn timeline_order<T>(items: &mut [T], hash: impl Fn(&T) -> i32) {
+    const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
+    // `BaseHashTable` grows only when it has a third more items than slots.
+    let slots = (items.len() * 3).div_ceil(4).next_power_of_two().max(2);
+    let slot = |item: &T| i64::from(hash(item)).cast_unsigned().wrapping_mul(GOLDEN_RATIO) >> (64 - slots.ilog2());
+    // The latest item of a slot comes first.
+    items.reverse();
+    items.sort_by_cached_key(slot);
+}
+
 /// `Utils.abs(key.hashCode()) % partitions`: where a group or transactional id lives.
 ///
 /// Precondition: `partitions > 0`.
@@ -119,6 +130,17 @@ mod tests {
         let order = |count| hash_order_of_indexes(count, 16, &|at| 16 * at as i32);
         assert_eq!(order(8), [0, 1, 2, 3, 4, 5, 6, 7]);
         assert_eq!(order(9), [0, 2, 4, 6, 8, 1, 3, 5, 7]);
+    }
+
+    #[test]
+    fn a_timeline_map_has_the_order_of_kafkas_offsets() {
+        let order = |count| {
+            let mut keys = Vec::from_iter(0..count);
+            timeline_order(&mut keys, |key| *key);
+            keys
+        };
+        assert_eq!([order(0), order(1), order(3)], [vec![], vec![0], vec![2, 0, 1]]);
+        assert_eq!(order(11)[..5], [0, 5, 10, 2, 7]);
     }
 
     #[test]

@@ -9,6 +9,6 @@ mod text;
 
 pub use hash::{
     coordinator_partition, copy_capacity, hash_bucket, hash_order, hash_order_by_name, hash_order_of_indexes,
-    hash_order_sized, long_hash, partition_hash, string_hash, uuid_hash,
+    hash_order_sized, long_hash, partition_hash, string_hash, timeline_order, uuid_hash,
 };
 pub use text::{date_text, double_text, list_text, parse_double, round, split, trim};

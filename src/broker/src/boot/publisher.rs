@@ -273,7 +273,6 @@ impl Publisher {
             self.started = true;
             self.replicas.set_strays_aside();
         }
-        self.metadata.deleted_topics.follow(image, changes);
         self.metadata.publish(Arc::clone(image), *kraft_version);
         let deleted: Vec<DeletedTopic> = changes
             .topics_deleted

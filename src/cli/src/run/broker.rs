@@ -18,7 +18,7 @@ use std::fs::File;
 use std::io::{self, Seek, Write};
 use std::path::PathBuf;
 use std::process::Stdio;
-use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::process::{Child, Command};
@@ -216,19 +216,6 @@ impl Broker {
         report::report(&Vec::from_iter(of_nodes.iter().chain([&*lock(&self.output)])), has_chaos_report)
     }
 
-    /// Prints the first notice that suggests `--strict`, once for all seeds of `--repeat`.
-    fn show_strict_notice(&mut self) {
-        static SHOWN: Once = Once::new();
-        let mut notice = lock(&self.output).strict_notice.take();
-        for log in self.node_logs.values_mut() {
-            let _ = log.rewind();
-            report::read_lines(log, |line| notice = notice.take().or_else(|| report::strict_notice_in(line)));
-        }
-        if let Some(notice) = notice {
-            SHOWN.call_once(|| _ = writeln!(io::stderr(), "ottla: {notice}"));
-        }
-    }
-
     /// Stops the broker, and returns the diagnoses if they are requested.
     pub(super) async fn stop(mut self, wants_diagnoses: bool) -> Option<Collected> {
         let is_requested = wants_diagnoses && self.observations.request().is_ok();
@@ -243,7 +230,6 @@ impl Broker {
         // The log is complete only after the broker has stopped.
         let _ = tokio::time::timeout(LAST_LINES_TIMEOUT, &mut self.output_end).await;
         self.report_failure();
-        self.show_strict_notice();
         if let Some(log) = &mut self.log {
             for of_node in self.node_logs.values_mut() {
                 let _ = of_node.rewind().and_then(|()| io::copy(of_node, log));

@@ -6,7 +6,6 @@ use ottla_server::telemetry::failed_requests::{
     CAUSE_START, CauseText, Digest, KIND_END, LOGGER, RESOLVED_START, Repeated, SUCCESS_START, Successes, is_overcome,
 };
 use ottla_server::telemetry::report::{Section, WARNINGS_MAX, is_warning, keep_last, split_line};
-use ottla_server::testing::state::strict_notice;
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Read};
 
@@ -16,19 +15,9 @@ const ALIKE_MAX: usize = 3;
 /// Ends the kind of a failure that chaos has injected.
 const CHAOS_MARK: &str = " (chaos)";
 
-/// Returns the notice that suggests `--strict`, if this log line is one.
-pub(super) fn strict_notice_in(line: &[u8]) -> Option<String> {
-    let line = std::str::from_utf8(line).ok()?.trim_end().strip_prefix('[')?;
-    let line = line.strip_suffix(')')?.strip_suffix(strict_notice::LOGGER)?.strip_suffix(" (")?;
-    let text = line.split_once("] ")?.1.strip_prefix("INFO ")?;
-    // Another message can end like this too, if it quotes a client's text with a line break.
-    text.starts_with(strict_notice::START).then(|| text.to_owned())
-}
-
-/// Returns the value of [`LOG_VARIABLE`] with which the brokers log failed requests and the notice about
-/// `--strict`. The user's entries win.
+/// Returns the value of [`LOG_VARIABLE`] with which the brokers log failed requests. The user's entries win.
 pub(super) fn log_levels() -> String {
-    format!("{LOGGER}=debug,{}=info,{}", strict_notice::LOGGER, std::env::var(LOG_VARIABLE).unwrap_or_default())
+    format!("{LOGGER}=debug,{}", std::env::var(LOG_VARIABLE).unwrap_or_default())
 }
 
 /// Returns the current time in the log's format, which sorts chronologically.
@@ -53,7 +42,6 @@ pub(super) struct Findings {
     prefix: String,
     /// Lines after this time are ignored, because they concern the shutdown and not the command.
     pub until: Option<String>,
-    pub strict_notice: Option<String>,
     /// The timestamp and message of each warning.
     warnings: VecDeque<(String, String)>,
     /// The failed requests, with their causes.
@@ -67,7 +55,6 @@ impl Findings {
     }
 
     pub(super) fn note(&mut self, line: &[u8]) {
-        self.strict_notice = self.strict_notice.take().or_else(|| strict_notice_in(line));
         let line = String::from_utf8_lossy(line);
         let Some((time, text)) = split_line(&line) else { return };
         if self.until.as_deref().is_some_and(|until| time > until) {
@@ -173,7 +160,7 @@ mod tests {
 
     #[test]
     fn a_resolved_failure_is_withdrawn_unless_the_command_had_ended() {
-        let head = |topic| format!("Metadata failed with UNKNOWN_TOPIC_OR_PARTITION (--strict): topic {topic:?}");
+        let head = |topic| format!("Metadata failed with UNKNOWN_TOPIC_OR_PARTITION (retriable): topic {topic:?}");
         let mut findings = Findings { until: Some("5".into()), ..Findings::of_node(1) };
         for (topic, resolved_at) in [("retried", 2), ("late", 6)] {
             findings.note(format!("[1] DEBUG {}; cause: why ({LOGGER})", head(topic)).as_bytes());
@@ -181,16 +168,6 @@ mod tests {
         }
         let wanted = format!("ottla: the last failed requests:\n  [1] node 1: {}; cause: why\n", head("late"));
         assert_eq!(report(&[&findings], false), wanted);
-    }
-
-    #[test]
-    fn a_clients_text_is_not_taken_for_the_strict_notice() {
-        let text = format!("{}x", strict_notice::START);
-        let line = format!("[1] INFO {text} (ottla.strict)\n");
-        assert_eq!(strict_notice_in(line.as_bytes()), Some(text));
-        for start in ["[1] INFO Group ", "\t"] {
-            assert_eq!(strict_notice_in(format!("{start}{line}").as_bytes()), None);
-        }
     }
 
     #[test]

@@ -95,7 +95,8 @@ impl Client {
         Ok(sort_and_fill_missing(found, names))
     }
 
-    /// Describes all topics that the user may see, including internal ones, with their authorized operations.
+    /// Describes all topics that the user may see, including internal ones, with their authorized operations. They are
+    /// sorted by name.
     pub async fn describe_all_topics(&self) -> Result<Vec<(TopicDescription, Authorized)>> {
         let request = metadata_request(None).with_include_topic_authorized_operations(true);
         let metadata = self.broker_call("describeTopics", To::Any)?.send(&request).await?;
@@ -107,6 +108,7 @@ impl Client {
             described.partitions.sort_by_cached_key(|it| it.partition);
             found.push((described, Authorized(topic.topic_authorized_operations)));
         }
+        found.sort_by(|a, b| a.0.name.cmp(&b.0.name));
         Ok(found)
     }
 

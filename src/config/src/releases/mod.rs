@@ -1,5 +1,5 @@
-//! The topic settings of the Kafka release that a node follows: an older one with `--strict --as-version`, and the
-//! current one otherwise.
+//! The topic settings of the Kafka release that a node follows: an older one with `--as-version`, and the current
+//! one otherwise.
 //!
 //! A data directory can be opened as any release, so a topic may have settings that the node would now reject.
 //!
@@ -18,7 +18,7 @@ use super::keys::topic::{MESSAGE_TIMESTAMP_AFTER_MAX_MS, MESSAGE_TIMESTAMP_BEFOR
 use super::value::{ConfigError, parse_value};
 use super::values::Values;
 use super::{schema_validation, table};
-use crate::strict::{Leniency, Strictness};
+use crate::strict::Strictness;
 
 /// The single limit that Kafka 3.6 split into one for the past and one for the future (KIP-937).
 pub(super) const TIMESTAMP_DIFFERENCE_MAX_MS: &str = "message.timestamp.difference.max.ms";
@@ -35,8 +35,7 @@ pub struct TopicRules {
 
 impl TopicRules {
     pub fn of(strictness: Strictness) -> TopicRules {
-        let name = strictness.release().filter(|_| !strictness.allows(Leniency::NewerTopicSettings));
-        let parts = name.and_then(|name| name.split_once('.'));
+        let parts = strictness.release().and_then(|name| name.split_once('.'));
         TopicRules { older: parts.and_then(|(major, minor)| major.parse().ok().zip(minor.parse().ok())) }
     }
 

@@ -1,14 +1,14 @@
 //! Records how a client's request or connection has ended. A failure is recorded once, with its cause, and goes to the
 //! node's log, the list of failed requests, the web UI's request log and the diagnoses.
 
-mod strict;
+mod retries;
 
-use super::causes;
+use super::{acl_codes, causes};
 use crate::access::authorization::{Caller, OneLine};
 use crate::request::context::{Api, ConnectionInfo, PRODUCE_KEY, RequestContext};
 use crate::request::reply::{Reply, errors_in};
 use crate::telemetry::failed_requests::{
-    CAUSE_START, CauseText, Failure, LOGGER, STRICT_MARK, is_redirection, is_routine,
+    CAUSE_START, CauseText, Failure, LOGGER, RETRIABLE_MARK, is_redirection, is_routine,
 };
 use crate::telemetry::rejections;
 use crate::telemetry::request_log::{Logged, Names, shortened};
@@ -16,6 +16,7 @@ use crate::testing::observe::Observing;
 use crate::testing::state::controls::Effect;
 use crate::testing::state::faults::{Seen, Tap};
 use ottla_base::errors::KafkaError;
+use ottla_config::strict::Leniency;
 use ottla_diagnostics::Cause;
 use ottla_metadata::acl::Principal;
 use ottla_protocol::messages::ApiKey;
@@ -78,7 +79,7 @@ pub(crate) fn request(tap: &Tap, api: &'static Api, context: &RequestContext, re
     }
     let closed = if let Reply::Close(reason) = reply { Some(*reason) } else { None };
     if seen.errors.is_empty() && closed.is_none() {
-        strict::note_success(api, context, &seen.names);
+        retries::note_success(api, context, &seen.names);
     }
     let cause = report_failure(api, context, reply, &mut seen);
     let Some(log) = &node.testing.request_log else { return };
@@ -99,7 +100,7 @@ pub(crate) fn request(tap: &Tap, api: &'static Api, context: &RequestContext, re
 }
 
 /// Logs and records a failed request, and returns its cause. Reports nothing if the request has succeeded, or has got
-/// only errors that healthy clients get. Those that strict mode has caused are listed until the client succeeds.
+/// only errors that healthy clients get. Those that they must retry are listed until the client succeeds.
 fn report_failure(api: &Api, context: &RequestContext, reply: &Reply, seen: &mut Seen) -> Option<String> {
     let node = context.node();
     let closed = if let Reply::Close(reason) = reply { Some(*reason) } else { None };
@@ -107,10 +108,10 @@ fn report_failure(api: &Api, context: &RequestContext, reply: &Reply, seen: &mut
     let is_injected = |error: &KafkaError| effect == Some(Effect::Error(*error));
     let errors = seen.errors.iter().filter_map(|code| KafkaError::from_code(*code));
     let retriable =
-        (effect.is_none() && closed.is_none()).then(|| strict::retriable_cause(api, context, seen)).flatten();
-    let is_of_strict = retriable.is_some();
+        (effect.is_none() && closed.is_none()).then(|| retries::retriable_cause(api, context, seen)).flatten();
+    let is_retriable = retriable.is_some();
     let is_real = |error: &KafkaError| !is_injected(error) && !is_routine(api.name, *error);
-    let errors: Vec<_> = errors.filter(|error| is_of_strict || is_injected(error) || is_real(error)).collect();
+    let errors: Vec<_> = errors.filter(|error| is_retriable || is_injected(error) || is_real(error)).collect();
     let rejection = errors.iter().find(|error| is_real(error) && (closed.is_some() || !is_redirection(**error)));
     let is_logged = rejection.is_some() || closed.is_some() && effect.is_none();
     if !is_logged && !node.is_tapped() {
@@ -134,11 +135,11 @@ fn report_failure(api: &Api, context: &RequestContext, reply: &Reply, seen: &mut
         .as_ref()
         .map(|it| if it.is_of_chaos() { " (chaos)".to_owned() } else { format!(" (fault {})", it.id) });
     let reason = closed.filter(|_| fault.is_none()).map(|reason| format!("closed for this reason: {reason}"));
-    let mark = fault.unwrap_or_else(|| if is_of_strict { STRICT_MARK } else { "" }.to_owned());
+    let mark = fault.unwrap_or_else(|| if is_retriable { RETRIABLE_MARK } else { "" }.to_owned());
     let failure = Failure {
         api: api.name.to_owned(),
         error: error.to_owned(),
-        reason: reason.or_else(|| strict::possible_rules(api, context, *rejection?)),
+        reason: reason.or_else(|| possible_rule(api, context, *rejection?)),
         kind: format!("{} {outcome}{mark}", api.name),
         names: seen.names.clone(),
         client_id: shortened(context.client_id()),
@@ -146,7 +147,7 @@ fn report_failure(api: &Api, context: &RequestContext, reply: &Reply, seen: &mut
         cause: cause.as_ref().map(text_of),
     };
     let is_dropped_write = api.key == PRODUCE_KEY && closed.is_some() && rejection.is_some();
-    let level = if is_dropped_write { Level::WARN } else { Level::INFO };
+    let level = if is_dropped_write || closed.is_some_and(acl_codes::is_reason) { Level::WARN } else { Level::INFO };
     if let Some(line) = is_logged.then(|| admitted_line(&context.connection, &failure, cause.as_ref(), level)).flatten()
     {
         if is_dropped_write {
@@ -154,6 +155,8 @@ fn report_failure(api: &Api, context: &RequestContext, reply: &Reply, seen: &mut
                 target: rejections::LOGGER,
                 "{line} The records were dropped, and the producer does not know. With acks=all it would get the error."
             );
+        } else if level == Level::WARN {
+            tracing::warn!(target: rejections::LOGGER, "{line}");
         } else {
             tracing::info!(target: rejections::LOGGER, "{line}");
         }
@@ -165,10 +168,23 @@ fn report_failure(api: &Api, context: &RequestContext, reply: &Reply, seen: &mut
     let text = failure.cause.clone().filter(|_| !is_for_log_only);
     let failure = Failure { cause: text.clone(), ..failure };
     node.list_failure(failure.clone());
-    if is_of_strict {
-        strict::await_success(api, context, &seen.names, failure);
+    if is_retriable {
+        retries::await_success(api, context, &seen.names, failure);
     }
     text.map(|text| text.0)
+}
+
+/// Names the rule of `--strict` that can cause an error. The same error can also have another cause.
+fn possible_rule(api: &Api, context: &RequestContext, error: KafkaError) -> Option<String> {
+    let rule = match (api.name, error) {
+        ("StreamsGroupHeartbeat", KafkaError::UnknownServerError) => Leniency::EarlyStreamsEndpoint,
+        ("CreateTopics" | "AlterConfigs" | "IncrementalAlterConfigs", KafkaError::InvalidConfig) => {
+            Leniency::ExtraTopicSettings
+        }
+        _ => return None,
+    };
+    let applies = !context.node().config.strictness().allows(rule);
+    applies.then(|| format!("possibly because of the --strict rule {}", rule.name()))
 }
 
 pub(crate) fn connection(info: &ConnectionInfo, closing: Closing<'_>, cause: &Cause) {

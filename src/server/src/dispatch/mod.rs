@@ -9,7 +9,7 @@
 //!
 //! `logged` records each rejection with its cause (`causes`), and `acl_codes` checks the codes in requests about ACLs.
 
-pub(crate) mod acl_codes;
+mod acl_codes;
 pub(crate) mod causes;
 pub(crate) mod logged;
 
@@ -21,7 +21,6 @@ use crate::testing::intercept::{self, OnResponse};
 use bytes::Bytes;
 use kafka_protocol::protocol::{Decodable, Encodable};
 use ottla_base::errors::{ApiError, KafkaError};
-use ottla_config::strict::Leniency;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::header::RequestHeader;
 use std::sync::Arc;
@@ -88,10 +87,7 @@ pub(crate) fn memory_to_handle(info: &ConnectionInfo, decoded_bytes: usize) -> O
 impl Api {
     /// Starts a request, here or at the controller.
     pub fn start(&self, mut context: RequestContext, body: Bytes) -> HandlerFuture {
-        if !context.node().config.strictness().allows(Leniency::UnknownAclCode)
-            && acl_codes::has_unknown(&context, &body)
-        {
-            let why = "an ACL or a filter has a field with the code UNKNOWN, which Kafka rejects (--strict)";
+        if let Some(why) = acl_codes::rejection(&context, &body) {
             return Box::pin(std::future::ready(Reply::Close(why)));
         }
         if let Some(timeout_ms) = self.forwarding_timeout_ms(&context, &body) {

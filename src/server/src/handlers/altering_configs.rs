@@ -120,7 +120,7 @@ fn admit(context: &RequestContext, Alteration { resource, changes }: &Alteration
     if resource.resource_type != ConfigResource::TOPIC {
         return Ok(());
     }
-    extra_settings::check(context.node(), changes.iter().filter(|c| c.op == SET).map(|c| c.name.as_str()))
+    extra_settings::check(context, changes.iter().filter(|c| c.op == SET).map(|c| c.name.as_str()))
 }
 
 fn authorize(context: &RequestContext, resource: &ConfigResource) -> Result<(), ApiError> {

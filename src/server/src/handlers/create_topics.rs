@@ -122,12 +122,12 @@ fn take_rejected_names(request: &CreateTopicsRequest, topics: &mut Vec<Creatable
     repeated.iter().map(|name| invalid(name, "Duplicate topic name.")).chain(prohibited).collect()
 }
 
-/// Removes the topics whose settings strict mode rejects, and returns their results. An existing topic stays, because
+/// Removes the topics with settings that Kafka does not have, and returns their results. An existing topic stays, because
 /// TOPIC_ALREADY_EXISTS takes precedence.
 fn take_with_extra_settings(context: &RequestContext, topics: &mut Vec<CreatableTopic>) -> Vec<CreatableTopicResult> {
     let node = context.node();
     let mut results = Vec::new();
-    topics.retain(|topic| match extra_settings::check(node, topic.configs.iter().map(|(name, _)| name.as_str())) {
+    topics.retain(|topic| match extra_settings::check(context, topic.configs.iter().map(|(name, _)| name.as_str())) {
         Err(error) if node.metadata.image().topic(&topic.name).is_none() => {
             results.push(result(&topic.name, &error));
             false

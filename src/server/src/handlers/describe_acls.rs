@@ -4,7 +4,7 @@
 //! - The ACLs come from this node's metadata. Without an authorizer, the error is SECURITY_DISABLED, as in Kafka.
 //!   Clients probe for that error.
 
-use super::{RequestContext, rejections, text, typed_api};
+use super::{RequestContext, order, rejections, text, typed_api};
 use crate::testing::intercept::{Access, View};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_metadata::acl::{Acl, Filter};
@@ -25,7 +25,7 @@ async fn handle(context: RequestContext, request: DescribeAclsRequest) -> Descri
         [request.resource_type_filter, request.pattern_type_filter, request.operation, request.permission_type],
         texts,
     );
-    let view = View::of(&context).describing([Access::Acls]);
+    let view = View::describing(&context, [Access::Acls]);
     let mut patterns: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for acl in view.image().acls().map(|record| Acl::of(record)).filter(|acl| filter.matches(acl)) {
         let entry = AclDescription::default().with_principal(text(acl.principal)).with_host(text(acl.host));
@@ -36,5 +36,7 @@ async fn handle(context: RequestContext, request: DescribeAclsRequest) -> Descri
         let resource = DescribeAclsResource::default().with_resource_type(kind.code()).with_resource_name(text(name));
         resource.with_pattern_type(pattern.code()).with_acls(entries)
     });
-    DescribeAclsResponse::default().with_resources(resources.collect())
+    let mut resources = Vec::from_iter(resources);
+    order::scatter(&mut resources, |resource| resource.resource_name.as_str());
+    DescribeAclsResponse::default().with_resources(resources)
 }

@@ -9,7 +9,7 @@
 //! Versions
 //! - 1: flexible.
 
-use super::{RequestContext, text, typed_api};
+use super::{RequestContext, order, text, typed_api};
 use ottla_controller::client_quotas::{FilterComponent, describe};
 use ottla_java::{hash_order, hash_order_sized, string_hash};
 use ottla_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
@@ -34,6 +34,7 @@ async fn handle(context: RequestContext, request: DescribeClientQuotasRequest) -
             response.entries = None;
         }
     }
+    order::quotas(!components.is_empty(), &mut response);
     response
 }
 

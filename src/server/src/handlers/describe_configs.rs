@@ -83,7 +83,7 @@ async fn handle(context: RequestContext, request: DescribeConfigsRequest) -> Des
 fn describe(context: &RequestContext, kind: i8, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
     context.authorize(Operation::DescribeConfigs, owner_of_config(kind, name)).map_err(with_default_message)?;
     let node = context.node();
-    let view = View::of(context).describing((kind == ConfigResource::TOPIC).then_some(Access::Settings(name)));
+    let view = View::describing(context, (kind == ConfigResource::TOPIC).then_some(Access::Settings(name)));
     let image = view.image();
     let invalid = |message: String| ApiError::new(KafkaError::InvalidRequest, message);
     match kind {

@@ -9,7 +9,7 @@
 //! Versions
 //! - 3: top-level error. 4: size and free space of the volume. 5: whether it gets new partitions (KIP-1066).
 
-use super::{RequestContext, text, typed_api};
+use super::{RequestContext, order, text, typed_api};
 use crate::replica::Replica;
 use ottla_base::errors::KafkaError;
 use ottla_protocol::messages::describe_log_dirs_response::{
@@ -85,6 +85,7 @@ fn describe(context: &RequestContext, request: &DescribeLogDirsRequest) -> Descr
             DescribeLogDirsTopic { name: text(&*name), partitions }
         });
         out.topics = topics.collect();
+        order::scatter(&mut out.topics, |topic| &topic.name);
         out
     });
     DescribeLogDirsResponse { results: results.collect(), ..Default::default() }

@@ -26,7 +26,7 @@ async fn handle(context: RequestContext, request: DescribeTopicPartitionsRequest
     let mut response = DescribeTopicPartitionsResponse::default();
     let all = request.topics.is_empty();
     let named = request.topics.iter().map(|topic| Access::Topic(topic.name.as_str()));
-    let view = View::of(&context).describing(named.chain(all.then_some(Access::AllTopics)));
+    let view = View::describing(&context, named.chain(all.then_some(Access::AllTopics)));
     let image = view.image();
     let cursor_topic = request.cursor.as_ref().map_or("", |c| c.topic_name.as_str());
     let mut names: BTreeSet<String> = if all {

@@ -7,7 +7,7 @@
 //! Versions
 //! - 0: client metrics subscriptions only (ListClientMetricsResources). 1: every type (KIP-1142).
 
-use super::{RequestContext, text, typed_api};
+use super::{RequestContext, order, text, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_metadata::image::ConfigResource;
 use ottla_protocol::messages::list_config_resources_response::ConfigResource as Listed;
@@ -53,5 +53,6 @@ async fn handle(context: RequestContext, request: ListConfigResourcesRequest) ->
     if wanted(ConfigResource::TOPIC) {
         image.topics().for_each(|topic| list(ConfigResource::TOPIC, topic.name.to_string()));
     }
+    order::config_resources(&mut response);
     response
 }

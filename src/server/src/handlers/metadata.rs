@@ -4,10 +4,9 @@
 //! - The controller id is any broker that is alive, as in KRaft: every broker forwards.
 //! - Brokers are those unfenced ones that have the listener that the request came in on. If all are fenced, as when the
 //!   last one stops, this broker names itself (Kafka names none).
-//! - A missing topic is created when the client and `auto.create.topics.enable` allow it, and the response waits until
-//!   it is there (Kafka returns UNKNOWN_TOPIC_OR_PARTITION and lets the client retry, which takes longer). A topic that
-//!   was deleted is created a moment later, and gets that error until then, as in Kafka: programs wait for that error
-//!   after a deletion. Under `--strict`, every missing topic is created at once, and the response has Kafka's error.
+//! - A missing topic is created when the client and `auto.create.topics.enable` allow it. As in Kafka, the request and
+//!   its immediate retries get UNKNOWN_TOPIC_OR_PARTITION (`node/hidden_topics.rs`), or LEADER_NOT_AVAILABLE with
+//!   `--as-version` 3.2 or older.
 //! Versions
 //! - 0: no topics means all; from 1 on null means all. 4: allow_auto_topic_creation. 6: LISTENER_NOT_FOUND instead of
 //!   LEADER_NOT_AVAILABLE. 8–10: cluster operations. 10: topic ids in responses. 12: look-up by id. 13: top-level error.
@@ -16,30 +15,27 @@
 
 use super::mutations::Mutations;
 use super::{
-    OPERATIONS_NOT_ASKED, RequestContext, any_controller, broker_ids, cluster_operations, take_denied, text,
+    OPERATIONS_NOT_ASKED, RequestContext, any_controller, broker_ids, cluster_operations, order, take_denied, text,
     topic_name, typed_api, wait_for_latest_metadata,
 };
+use crate::node::hidden_topics::HiddenTopics;
 use crate::telemetry::request_log::shortened;
 use crate::testing::intercept::{self, Access, Observation, View};
+use crate::testing::state::as_version::FIRST_WITH_KRAFT;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, ZERO_UUID, is_internal_topic};
 use ottla_controller::topics::validate_topic_name;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::image::{MetadataImage, TopicImage};
 use ottla_metadata::partition::PartitionRegistration;
-use ottla_net::task::boxed;
+use ottla_net::time::Instant;
 use ottla_protocol::messages::metadata_request::MetadataRequestTopic;
 use ottla_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use ottla_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse};
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::time::Duration;
 
-/// How long a deleted topic stays absent after a client has asked for it. librdkafka sends two requests for one call,
-/// and shows only the second response.
-const RECREATION_DELAY: Duration = Duration::from_millis(250);
 typed_api!(#[frequent] "Metadata", 0..=13, MetadataRequest, handle; Describe Topic, Create Cluster, Create Topic, Describe Cluster);
 
 /// The topics that a request asks for.
@@ -49,30 +45,61 @@ enum Asked {
     Names(BTreeSet<String>),
 }
 
-/// The entries of a response. Those of denied topics come last, and have no authorized operations.
+/// The entries of a response. Those of denied topics have no authorized operations.
 #[derive(Default)]
 struct Entries {
     topics: Vec<MetadataResponseTopic>,
     denied: Vec<MetadataResponseTopic>,
 }
 
+/// The topics that one request sees, which are those of its view except the hidden ones. It is both authorized and
+/// answered from them, so a hidden topic needs the permission to create it, like one that is missing.
+struct Visible<'a> {
+    hidden: &'a HiddenTopics,
+    view: View<'a>,
+    /// One time for the whole request, so that a topic that is hidden stays so.
+    began: Instant,
+}
+
+impl<'a> Visible<'a> {
+    fn describing<'n>(context: &'a RequestContext, accesses: impl IntoIterator<Item = Access<'n>>) -> Visible<'a> {
+        let view = View::describing(context, accesses);
+        Visible { hidden: &context.node().creating.hidden, view, began: Instant::now() }
+    }
+
+    fn image(&self) -> &MetadataImage {
+        self.view.image()
+    }
+
+    fn hides(&self, topic: &TopicImage) -> bool {
+        self.hidden.hides(&topic.name, topic.id, self.began)
+    }
+
+    fn has(&self, name: &str) -> bool {
+        self.image().topic(name).is_some_and(|topic| !self.hides(topic))
+    }
+}
+
 async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataResponse {
-    let mut view = View::of(&context);
     // Wait for metadata that is being applied. A client that lost its leader asks immediately, and backs off if the
     // response is still stale.
     wait_for_latest_metadata(&context).await;
     let mut entries = Entries::default();
-    match parse(&request, context.version()) {
+    let visible = match parse(&request, context.version()) {
         Err(error) => return rejected(&request.topics.unwrap_or_default(), error),
         Ok(Asked::All) => {
-            view = view.describing([Access::AllTopics]);
-            let allowed = view.topics().filter(|topic| context.may(Operation::Describe, Resource::Topic(&topic.name)));
-            entries.topics.extend(allowed.map(|topic| describe(&context, view.image(), topic)));
+            let visible = Visible::describing(&context, [Access::AllTopics]);
+            let all = visible.image().topics().filter(|topic| !visible.hides(topic));
+            let allowed = all.filter(|topic| context.may(Operation::Describe, Resource::Topic(&topic.name)));
+            entries.topics.extend(allowed.map(|topic| describe(&context, visible.image(), topic)));
+            visible
         }
         Ok(Asked::Ids(ids)) => {
             let current = context.node().metadata.image();
-            view = view.describing(ids.iter().filter_map(|id| current.topic_name(*id)).map(|name| Access::Topic(name)));
-            entries.topics.extend(ids.into_iter().map(|id| describe_by_id(&context, view.image(), id)));
+            let accesses = ids.iter().filter_map(|id| current.topic_name(*id)).map(|name| Access::Topic(name));
+            let visible = Visible::describing(&context, accesses);
+            entries.topics.extend(ids.into_iter().map(|id| describe_by_id(&context, visible.image(), id)));
+            visible
         }
         Ok(Asked::Names(mut names)) => {
             names.retain(|name| {
@@ -82,18 +109,16 @@ async fn handle(context: RequestContext, request: MetadataRequest) -> MetadataRe
                 entries.denied.extend(denied);
                 allowed.is_ok()
             });
-            view = view.describing(names.iter().map(|name| Access::Topic(name)));
+            let mut visible = Visible::describing(&context, names.iter().map(|name| Access::Topic(name)));
             let allows_creation = request.allow_auto_topic_creation;
-            if allows_creation
-                && context.node().auto_creates_topics()
-                && names.iter().any(|it| view.topic(it).is_none())
-            {
-                Box::pin(auto_create(&context, &mut view, &mut names, &mut entries)).await;
+            if allows_creation && context.node().auto_creates_topics() && !names.iter().all(|it| visible.has(it)) {
+                Box::pin(auto_create(&context, &mut visible, &mut names, &mut entries)).await;
             }
-            entries.topics.extend(names.iter().map(|name| describe_by_name(&context, &view, name, allows_creation)));
+            entries.topics.extend(names.iter().map(|name| describe_by_name(&context, &visible, name, allows_creation)));
+            visible
         }
-    }
-    respond(&context, &request, view.image(), entries)
+    };
+    respond(&context, &request, visible.image(), entries)
 }
 
 fn parse(request: &MetadataRequest, version: i16) -> Result<Asked, KafkaError> {
@@ -129,6 +154,7 @@ fn respond(
         }
     }
     topics.extend(denied);
+    order::metadata(request, &mut topics);
     for topic in topics.iter().filter(|topic| topic.error_code != 0) {
         let name = topic.name.as_ref().map_or("", |name| name.as_str());
         context.note_topic_error(name, topic.topic_id, topic.error_code);
@@ -155,14 +181,15 @@ fn respond(
     response
 }
 
-/// Creates the topics that the view does not have. Those that get an error move from `names` to `entries`.
+/// Creates the topics that the request does not see. Those that get an error move from `names` to `entries`.
 async fn auto_create(
     context: &RequestContext,
-    view: &mut View<'_>,
+    visible: &mut Visible<'_>,
     names: &mut BTreeSet<String>,
     entries: &mut Entries,
 ) {
-    let mut missing = Vec::from_iter(names.iter().filter(|name| view.topic(name).is_none()).cloned());
+    let node = context.node();
+    let mut missing = Vec::from_iter(names.iter().filter(|name| !visible.has(name)).cloned());
     let mut fail = |(name, error): (String, KafkaError)| {
         names.remove(&name);
         error_topic(error, Some(&name), ZERO_UUID)
@@ -171,20 +198,28 @@ async fn auto_create(
         let denied = take_denied(&mut missing, |name| context.authorize(Operation::Create, Resource::Topic(name)));
         entries.denied.extend(denied.into_iter().map(&mut fail));
     }
-    // The node may have topics that the view does not have yet.
-    missing.retain(|name| context.node().metadata.image().topic(name).is_none());
-    if missing.is_empty() {
-        return view.refresh();
+    // The node has the hidden topics, and may have others that the view does not have yet.
+    let is_missing = |name: &String| node.metadata.image().topic(name).is_none();
+    // A topic that another node has just created must not get an error, which would make a test flaky.
+    if missing.iter().any(|name| is_missing(name) && validate_topic_name(name).is_ok()) {
+        node.wait_for_existing_topics().await;
     }
-    let (missing, too_many) = Mutations::affordable(context, missing).await;
-    entries.topics.extend(too_many.into_iter().map(|name| fail((name, KafkaError::UnknownTopicOrPartition))));
-    let results =
-        view.create_topics(missing, |names| defer_deleted(context, names), |names| create(context, names)).await;
-    entries.topics.extend(results.into_iter().filter(|(_, error)| !error.is_none()).map(fail));
+    missing.retain(is_missing);
+    if !missing.is_empty() {
+        let (missing, too_many) = Mutations::affordable(context, missing).await;
+        entries.topics.extend(too_many.into_iter().map(|name| fail((name, KafkaError::UnknownTopicOrPartition))));
+        let results = node.create_hidden(&missing, create(context, &missing)).await;
+        entries.topics.extend(results.into_iter().map(|(name, error)| match error {
+            // Kafka does not wait, so it does not report that an internal topic cannot be created either.
+            KafkaError::None | KafkaError::CoordinatorNotAvailable => fail((name, creation_error(context))),
+            _ => fail((name, error)),
+        }));
+    }
+    visible.view.refresh();
 }
 
-async fn create(context: &RequestContext, names: Vec<String>) -> Vec<(String, KafkaError)> {
-    let results = context.node().auto_create_topics(context.sender().as_ref(), &names).await;
+async fn create(context: &RequestContext, names: &[String]) -> Vec<(String, KafkaError)> {
+    let results = context.node().auto_create_topics(context.sender().as_ref(), names).await;
     for (topic, _) in results.iter().filter(|(name, error)| error.is_none() && !is_internal_topic(name)) {
         tracing::info!(
             "Created topic {topic} automatically, because client {:?} at {} asked for it (auto.create.topics.enable).",
@@ -196,26 +231,13 @@ async fn create(context: &RequestContext, names: Vec<String>) -> Vec<(String, Ka
     results
 }
 
-/// Returns `missing` without the topics that were deleted, which a task creates after [`RECREATION_DELAY`].
-fn defer_deleted(context: &RequestContext, mut missing: Vec<String>) -> Vec<String> {
-    let mut deferred = Vec::new();
-    missing.retain(|name| {
-        let was_asked = context.node().metadata.deleted_topics.ask(name);
-        if was_asked == Some(false) {
-            deferred.push(name.clone());
-        }
-        was_asked.is_none()
-    });
-    if !deferred.is_empty() {
-        let node = Arc::clone(context.node());
-        let sender = context.sender();
-        tokio::spawn(boxed(async move {
-            ottla_net::time::sleep(RECREATION_DELAY).await;
-            deferred.retain(|name| node.metadata.deleted_topics.take_asked(name));
-            node.auto_create_topics(sender.as_ref(), &deferred).await;
-        }));
+/// Returns the error for a topic that is being created.
+fn creation_error(context: &RequestContext) -> KafkaError {
+    let (major, minor) = FIRST_WITH_KRAFT;
+    match context.node().config.strictness().is_before(major, minor) {
+        true => KafkaError::LeaderNotAvailable,
+        false => KafkaError::UnknownTopicOrPartition,
     }
-    missing
 }
 
 /// Builds kafka's response after an exception: the error for every topic, and nothing about the cluster.
@@ -250,15 +272,15 @@ fn describe_by_id(context: &RequestContext, image: &MetadataImage, id: Uuid) -> 
 
 fn describe_by_name(
     context: &RequestContext,
-    view: &View<'_>,
+    visible: &Visible<'_>,
     name: &str,
     allows_creation: bool,
 ) -> MetadataResponseTopic {
-    let error = match view.topic(name) {
-        Some(topic) => return describe(context, view.image(), topic),
+    let error = match visible.image().topic(name) {
+        Some(topic) if !visible.hides(topic) => return describe(context, visible.image(), topic),
+        Some(_) if allows_creation => creation_error(context),
         None if validate_topic_name(name).is_err() => KafkaError::InvalidTopicException,
-        None if allows_creation => view.creation_error(name),
-        None => KafkaError::UnknownTopicOrPartition,
+        _ => KafkaError::UnknownTopicOrPartition,
     };
     error_topic(error, Some(name), ZERO_UUID)
 }

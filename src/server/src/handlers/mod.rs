@@ -71,6 +71,7 @@ pub mod offset_commit;
 pub mod offset_delete;
 pub mod offset_fetch;
 pub mod offset_for_leader_epoch;
+mod order;
 pub mod peer;
 pub mod produce;
 pub(crate) mod rejections;

@@ -11,7 +11,7 @@
 //! - 1: one group. 2: null topics mean all; group-level error. 5: leader epochs. 7: require_stable. 8: several groups.
 //!   9: member id and epoch. 10: topic ids (UNKNOWN_TOPIC_ID).
 
-use super::{RequestContext, ResponseBudget, typed_api};
+use super::{RequestContext, ResponseBudget, order, typed_api};
 use crate::testing::intercept::{self, Observation};
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::KafkaError;
@@ -152,6 +152,7 @@ async fn fetch(
     if is_for_all {
         fetched.topics = drop_earlier_topics(context, fetched.topics);
         fetched.topics.retain(|topic| authorize(&topic.name).is_ok());
+        order::offsets(&mut fetched.topics);
     } else if is_only_group {
         intercept::observe(context, || Observation::GotCommittedOffsets(&fetched));
     }

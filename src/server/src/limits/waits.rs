@@ -3,7 +3,7 @@
 //! Kafka returns a retriable error at once in most of these cases, and clients then back off for 100 ms or more. Each wait ends as soon
 //! as the work is done. On a stalled machine the limit can come first, so tests raise all limits with [`WAIT_MS_MIN_VARIABLE`].
 //!
-//! Under `--strict` a request still waits, and then gets the error if Kafka always returns it (`testing/state/first_use.rs`).
+//! A request that auto-creates a topic waits too, and then gets Kafka's error (`node/hidden_topics.rs`).
 //!
 //! Deliberately absent: timeouts that a request or a setting states, those that detect a failed node or disk, and the limits of the
 //! test controls and of a whole call to the schema registry, which are longer already.

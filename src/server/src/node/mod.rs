@@ -2,13 +2,14 @@
 //!
 //! In reading order: this file (the shared state), [`config`], [`configs`] (as DescribeConfigs reports them),
 //! [`lifecycle`] (the broker at its controller), [`progress`] (whether it should lead), [`shares`] (of share
-//! consumers), `topics` (automatic creation), `streams_topics` (those that streams groups ask for), [`schema_verdicts`]
-//! (the cache of schema validation), `failures` (the list of failed requests), `memory` (the use of its budgets),
-//! [`spill_file`] (unfinished requests on disk), `redpanda` (for the image).
+//! consumers), `topics` (automatic creation), [`hidden_topics`] (those just created), `streams_topics` (those that
+//! streams groups ask for), [`schema_verdicts`] (the cache of schema validation), `failures` (the list of failed
+//! requests), `memory` (the use of its budgets), [`spill_file`] (unfinished requests on disk), `redpanda` (for the image).
 
 pub mod config;
 pub mod configs;
 mod failures;
+pub mod hidden_topics;
 pub mod lifecycle;
 pub mod memory;
 pub mod progress;

@@ -4,6 +4,7 @@
 //! is short, and is not repeated in full for an unresponsive controller.
 
 use super::Node;
+use super::hidden_topics::HiddenTopics;
 use super::streams_topics::StreamsTopics;
 use crate::limits::waits::timeout_ms;
 use crate::quorum::ControllerHandle;
@@ -11,7 +12,6 @@ use crate::quorum::envelope::Sender;
 use crate::shards::ShareCoordinators;
 use crate::shards::persister::Home;
 use crate::telemetry::rejections::RejectionLog;
-use crate::testing::state::first_use::FirstUse;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{CONSUMER_OFFSETS_TOPIC, SHARE_GROUP_STATE_TOPIC, TRANSACTION_STATE_TOPIC, is_internal_topic};
 use ottla_base::sync::Mutex;
@@ -35,7 +35,7 @@ const ATTEMPT_MS: i32 = 30_000;
 #[derive(Debug, Default)]
 pub struct Creating {
     pub for_streams: StreamsTopics,
-    pub(crate) first_use: FirstUse,
+    pub hidden: HiddenTopics,
     /// Whether the last request to the controller got no response.
     awaits_response: AtomicBool,
     /// The latest attempt to make each internal topic.

@@ -1,6 +1,5 @@
 //! The published metadata image.
 
-use super::deleted_topics::DeletedTopics;
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use ottla_metadata::changes::Changes;
 use ottla_metadata::image::MetadataImage;
@@ -19,7 +18,6 @@ pub struct MetadataCache {
     applied: watch::Sender<i64>,
     kraft_version: AtomicI16,
     permissions_offset: AtomicI64,
-    pub deleted_topics: DeletedTopics,
     watcher: OnceLock<Watcher>,
     /// The number and the end of the broker's last lease.
     lease: ArcSwapOption<(u64, Instant)>,
@@ -43,7 +41,6 @@ impl MetadataCache {
             applied: watch::Sender::new(-1),
             kraft_version: AtomicI16::new(0),
             permissions_offset: AtomicI64::new(-1),
-            deleted_topics: DeletedTopics::default(),
             watcher: OnceLock::new(),
             lease: ArcSwapOption::empty(),
         })

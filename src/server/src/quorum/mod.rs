@@ -1,7 +1,6 @@
 //! The controller, and this node's view of the cluster's metadata.
 //!
-//! - For handlers: [`cache`] (the published image), [`handle`] (requests to the active controller), [`producer_ids`],
-//!   [`deleted_topics`].
+//! - For handlers: [`cache`] (the published image), [`handle`] (requests to the active controller), [`producer_ids`].
 //! - Below `handle`: `request` (how each kind of controller is asked), `translation` and [`envelope`] (Kafka's
 //!   messages), [`channel`] (connections).
 //! - A node's own controller: [`thread`] (start and stop), [`inbox`] (its messages), `event_loop` (what it does with
@@ -28,7 +27,6 @@
 pub(crate) mod cache;
 pub mod channel;
 mod config;
-pub(crate) mod deleted_topics;
 pub(crate) mod disk_retry;
 pub mod envelope;
 mod event_loop;

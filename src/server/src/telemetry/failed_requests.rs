@@ -19,8 +19,8 @@ const CAUSE_CHARS_MAX: usize = 500;
 pub const RESOLVED_START: &str = "A later request has resolved this: ";
 /// Begins a line with a request that has succeeded, and may have overcome a failure on another node.
 pub const SUCCESS_START: &str = "This has succeeded: ";
-/// Ends the kind of a failure that strict mode has caused.
-pub(crate) const STRICT_MARK: &str = " (--strict)";
+/// Ends the kind of a failure that correct clients get too, and retry.
+pub(crate) const RETRIABLE_MARK: &str = " (retriable)";
 /// The API name of a call to the schema registry. Its `names` have the topic that a reader must be allowed to describe,
 /// and its `reason` has the subject or the id.
 pub const REGISTRY_API: &str = "SchemaRegistry";
@@ -126,15 +126,15 @@ impl fmt::Display for Failure {
     }
 }
 
-/// The requests of one node that clients retry on any node after a first use, with the time of their last success.
+/// The requests of one node that clients retry on any node after an auto-creation, with the time of their last success.
 /// Each text has the form of a failure's, with the API as its kind.
 pub type Successes<Time> = Table<String, Time, 2_000>;
 
-/// Whether strict mode has caused a failure, and its client has later succeeded with the same request for its names.
+/// Whether a failure is retriable, and its client has later succeeded with the same request for its names.
 pub fn is_overcome<Time: Ord + Clone>(failure: &str, at: &Time, successes: &Successes<Time>) -> bool {
     let (kind, details) = failure.split_once(KIND_END).unwrap_or((failure, ""));
     let mut later = successes.iter().filter(|(_, time)| *time >= at);
-    kind.ends_with(STRICT_MARK)
+    kind.ends_with(RETRIABLE_MARK)
         && later.any(|(success, _)| {
             let (api, given) = success.split_once(KIND_END).unwrap_or((success, ""));
             // A request lists only its first topics, and then an ellipsis.
@@ -212,8 +212,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_later_success_of_the_same_client_overcomes_an_error_of_strict_mode() {
-        let failure = r#"Metadata failed with UNKNOWN_TOPIC_OR_PARTITION (--strict): topic "b", client "app""#;
+    fn only_a_later_success_of_the_same_client_overcomes_a_retriable_error() {
+        let failure = r#"Metadata failed with UNKNOWN_TOPIC_OR_PARTITION (retriable): topic "b", client "app""#;
         let check = |failure: &str, success: &str, time| {
             let mut successes = Successes::default();
             successes.insert(success.to_owned(), time);
@@ -221,7 +221,7 @@ mod tests {
         };
         let success = r#"Metadata: topic "a", topic "b", client "app""#;
         assert!(check(failure, success, 5) && check(failure, r#"Metadata: topic "a", …, client "app""#, 6));
-        assert!(!check(failure, success, 4) && !check(&failure.replace(STRICT_MARK, ""), success, 6));
+        assert!(!check(failure, success, 4) && !check(&failure.replace(RETRIABLE_MARK, ""), success, 6));
         for (from, to) in [("app", "other"), ("\"b", "\"c"), ("Metadata", "FindCoordinator")] {
             assert!(!check(failure, &success.replace(from, to), 6), "{to}");
         }

@@ -230,7 +230,7 @@ impl TestControls {
                 node.testing.observer.iter().for_each(|observer| observer.reset(node.clock.now().wall_ms));
                 state.reset_chaos(node.clock.now().wall_ms);
                 node.testing.skipped.forget();
-                node.metadata.deleted_topics.clear();
+                node.creating.hidden.clear();
                 node.replicas.remove_deleted_now();
                 state.has_forgotten_clients.store(true, Ordering::Relaxed);
             }

@@ -30,7 +30,7 @@ pub(super) async fn list(own: &Arc<Node>, nodes: &mut Nodes, user: &User, mark: 
     let mark = mark.map(str::parse::<i64>).transpose().map_err(invalid)?;
     // Run these concurrently, because each may have to wait for an unresponsive node.
     let (of_nodes, diagnosed, activity) =
-        tokio::join!(failures(own, nodes), diagnoses::list(own, user), activity::list(own, user, mark, None));
+        tokio::join!(failures(nodes), diagnoses::list(own, user), activity::list(own, user, mark, None));
     let mut all = Vec::new();
     for (node, failures) in of_nodes? {
         for Repeated { kind, mut what, count, last } in failures {
@@ -61,13 +61,13 @@ pub(super) async fn list(own: &Arc<Node>, nodes: &mut Nodes, user: &User, mark: 
 }
 
 /// Returns the failures of each node, without those that a client has overcome on another node.
-async fn failures(own: &Node, nodes: &mut Nodes) -> HttpResult<Vec<(i32, Vec<Repeated<Failure, i64>>)>> {
+async fn failures(nodes: &mut Nodes) -> HttpResult<Vec<(i32, Vec<Repeated<Failure, i64>>)>> {
     let responses = nodes.all(Step::FailedRequests).await?;
     let mut all: Vec<(i32, Vec<Repeated<Failure, i64>>)> = responses
         .into_iter()
         .map(|(node, response)| (node, serde_json::from_value(response).unwrap_or_default()))
         .collect();
-    if all.len() > 1 && own.config.strictness().is_strict() {
+    if all.len() > 1 {
         for (_, response) in nodes.all(Step::Successes).await? {
             let successes = serde_json::from_value(response).unwrap_or_default();
             for (_, failures) in &mut all {

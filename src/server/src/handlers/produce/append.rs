@@ -16,7 +16,6 @@ use bytes::Bytes;
 use kafka_protocol::messages::produce_request::TopicProduceData;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, ZERO_UUID, is_internal_topic};
-use ottla_config::strict::Leniency;
 use ottla_diagnostics::Cause;
 use ottla_metadata::image::{MetadataImage, TopicImage};
 use ottla_net::time::Instant;
@@ -109,7 +108,6 @@ pub(super) async fn append(
     replica.meters.mark(TopicMeter::TotalProduceRequests, 1);
     let settings = replica.settings();
     if acks == -1
-        && !node.config.strictness().allows(Leniency::CappedMinIsr)
         && let Some(why) = min_isr::rejection(context, topic, index, settings.min_insync_replicas)
     {
         count_failure(&replica, KafkaError::NotEnoughReplicas.code(), 0);

@@ -943,7 +943,7 @@ fn only_the_invalid_override_is_ignored_and_no_records_are_deleted() {
     let everything = of(&[("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")]);
     assert_eq!(valid_overrides(of(&[("retention.ms", "x"), ("retention.bytes", "5")]), current), everything);
     // Kafka 3.6 rejects only the first of these.
-    let older = TopicRules::of(ottla_config::strict::Strictness::strict(Some("3.6")));
+    let older = TopicRules::of(ottla_config::strict::Strictness::of_release(Some("3.6")));
     let mixed = [("flush.messages", "0"), ("segment.bytes", "200"), ("message.timestamp.difference.max.ms", "5")];
     assert_eq!(valid_overrides(of(&mixed), older), of(&mixed[1..]));
 }

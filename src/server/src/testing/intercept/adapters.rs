@@ -1,16 +1,12 @@
 //! What the features for tests read or change in a decoded request and its response. An API has at most one adapter.
 
 use super::observations::{Observation, observe};
-use super::order;
 use crate::request::context::{Racing, RequestContext};
 use crate::testing::chaos::heartbeat_interval_ms;
 use kafka_protocol::protocol::Request;
-use ottla_config::strict::Leniency;
 use ottla_protocol::messages::{
-    ApiVersionsRequest, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, DescribeAclsRequest,
-    DescribeClientQuotasRequest, DescribeLogDirsRequest, ListConfigResourcesRequest, ListOffsetsRequest,
-    ListOffsetsResponse, MetadataRequest, MetadataResponse, OffsetFetchRequest, ProduceRequest,
-    StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
+    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, ListOffsetsRequest, ListOffsetsResponse,
+    MetadataRequest, MetadataResponse, ProduceRequest, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
 };
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -22,35 +18,19 @@ pub(crate) type OnResponse = Box<dyn FnOnce(&RequestContext, &mut dyn Any) + Sen
 #[inline]
 pub(crate) fn adapt(context: &RequestContext, request: &dyn Any) -> Option<OnResponse> {
     let node = context.node();
-    let has_features =
-        node.testing.observer.is_some() || node.testing.controls.is_some() || node.config.strictness().is_strict();
+    let has_features = node.testing.observer.is_some() || node.testing.controls.is_some();
     if has_features { run_adapter(context, request) } else { None }
 }
 
 fn run_adapter(context: &RequestContext, request: &dyn Any) -> Option<OnResponse> {
-    let connection = &context.connection;
-    let reorders = !context.node().config.strictness().allows(Leniency::SortedLists)
-        && !connection.is_own
-        && !connection.is_of_node();
     match context.header.api_key {
         ProduceRequest::KEY => produce(context, typed(request.downcast_ref())?),
         ListOffsetsRequest::KEY => list_offsets(typed(request.downcast_ref())?),
-        MetadataRequest::KEY => metadata(typed(request.downcast_ref()).filter(|_| reorders).cloned()),
-        OffsetFetchRequest::KEY if reorders => {
-            let request = OffsetFetchRequest::clone(typed(request.downcast_ref())?);
-            then(move |context, response| order::offsets(&context.node().metadata.image(), &request, response))
-        }
-        DescribeClientQuotasRequest::KEY if reorders => {
-            let is_filtered = !typed(request.downcast_ref::<DescribeClientQuotasRequest>())?.components.is_empty();
-            then(move |_, response| order::quotas(is_filtered, response))
-        }
-        ListConfigResourcesRequest::KEY if reorders => then(|_, response| order::config_resources(response)),
-        DescribeAclsRequest::KEY if reorders => then(|_, response| order::acls(response)),
-        DescribeLogDirsRequest::KEY if reorders => then(|_, response| order::log_dirs(response)),
-        ApiVersionsRequest::KEY => {
-            observe(context, || Observation::AskedForApiVersions);
-            None
-        }
+        MetadataRequest::KEY => then(|context, response: &mut MetadataResponse| {
+            if response.error_code == 0 {
+                observe(context, || Observation::GotMetadata(response));
+            }
+        }),
         ConsumerGroupHeartbeatRequest::KEY => then(|context, it: &mut ConsumerGroupHeartbeatResponse| {
             it.heartbeat_interval_ms = heartbeat_interval_ms(context, it.heartbeat_interval_ms);
         }),
@@ -78,16 +58,6 @@ fn list_offsets(request: &ListOffsetsRequest) -> Option<OnResponse> {
                 let Some(&timestamp) = timestamps.get(&index) else { continue };
                 observe(context, || Observation::OffsetListed { topic: &topic.name, index, timestamp, offset });
             }
-        }
-    })
-}
-
-/// The request is given only if its response is to be reordered.
-fn metadata(request: Option<MetadataRequest>) -> Option<OnResponse> {
-    then(move |context, response: &mut MetadataResponse| {
-        if response.error_code == 0 {
-            observe(context, || Observation::GotMetadata(response));
-            request.iter().for_each(|request| order::metadata(request, response));
         }
     })
 }

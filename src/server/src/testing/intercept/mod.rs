@@ -1,8 +1,8 @@
-//! The one layer between the handlers and the features for tests: strict mode, faults, chaos, races and diagnoses.
+//! The one layer between the handlers and the features for tests: faults, chaos, races and diagnoses.
 //!
 //! `tap` wraps a request before it is decoded. From there on:
-//! - `adapters` see the decoded request and its response, without the handler's knowledge. `order` reorders lists.
-//! - [`View`] is the metadata from which a request is both authorized and answered. `first_use` hides new topics in it.
+//! - `adapters` see the decoded request and its response, without the handler's knowledge.
+//! - [`View`] is the metadata from which a request is both authorized and answered.
 //! - `coordinators` and `records` wrap the work that a handler has authorized.
 //! - `observations` is the one stream of what clients have done. The diagnoses, the record activity and chaos read it.
 //!
@@ -11,9 +11,7 @@
 
 mod adapters;
 mod coordinators;
-mod first_use;
 mod observations;
-mod order;
 mod records;
 mod view;
 

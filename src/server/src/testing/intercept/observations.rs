@@ -9,7 +9,6 @@ use crate::testing::chaos::UnderChaos;
 use crate::testing::observe::Observing;
 use ottla_base::errors::KafkaError;
 use ottla_chaos::Origin;
-use ottla_config::strict::Leniency;
 use ottla_coordinator::group::api::OffsetFetchResponse;
 use ottla_diagnostics::activity::Delivery;
 use ottla_diagnostics::{Event, Fetched};
@@ -26,7 +25,6 @@ const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 
 pub(crate) enum Observation<'a> {
-    AskedForApiVersions,
     GotMetadata(&'a MetadataResponse),
     TopicAutoCreated(&'a str),
     /// A batch is valid, and about to be appended.
@@ -95,19 +93,13 @@ fn publish(context: &RequestContext, observation: &Observation<'_>) {
 fn diagnose(observing: Observing<'_>, context: &RequestContext, observation: &Observation<'_>) {
     let node = context.node();
     match *observation {
-        Observation::AskedForApiVersions => observing.asked_for_api_versions(context.version()),
         Observation::GotMetadata(response) => {
             observing.got_addresses();
             let missing =
                 response.topics.iter().filter(|it| it.error_code == KafkaError::UnknownTopicOrPartition.code());
             observing.asked_for_topics(missing.filter_map(|topic| Some(topic.name.as_ref()?.as_str())));
         }
-        Observation::TopicAutoCreated(topic) => {
-            observing.record(Event::TopicAutoCreated(topic));
-            if node.config.strictness().allows(Leniency::AutoCreation) {
-                observing.got_new_topic(topic, context.client_id(), context.version());
-            }
-        }
+        Observation::TopicAutoCreated(topic) => observing.record(Event::TopicAutoCreated(topic)),
         Observation::Validated { topic, index, batch, acks, transactional_id } => {
             observing.produced(topic, index, batch, acks, transactional_id);
         }

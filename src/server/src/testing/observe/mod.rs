@@ -12,9 +12,7 @@ mod keys;
 use crate::replica::Replica;
 use crate::request::context::{ConnectionInfo, RequestContext};
 use crate::telemetry::request_log::{Names, RESOURCE_BYTES_MAX, shortened};
-use crate::testing::state::as_version::{FIRST_WITH_KRAFT, is_before};
 use crate::testing::state::observer::{ClientConnection, Observed, Observer};
-use crate::testing::state::strict_notice::{self, AutoCreation};
 use ottla_base::clock::Now;
 use ottla_base::ids::is_internal_topic;
 use ottla_base::sync::MutexGuard;
@@ -56,9 +54,6 @@ impl<'a> Observing<'a> {
 
     pub(crate) fn record(&self, event: Event<'_>) {
         let connection = self.connection;
-        if matches!(event, Event::BeganWriting { .. }) {
-            self.observer.strict_notice.lock().on_produced(connection.number);
-        }
         let client = self.client();
         if let Event::TopicMissing(topic) = event {
             self.observer.activity().on_topic_missing(topic, &client.id, self.now.wall_ms);
@@ -77,30 +72,11 @@ impl<'a> Observing<'a> {
             Ok(Metadata | FindCoordinator | InitProducerId | DescribeCluster | GetTelemetrySubscriptions) => {
                 drop(self.state())
             }
-            Ok(JoinGroup) => {
-                drop(self.at_advertised_address());
-                strict_notice::log(self.observer.strict_notice.lock().on_joined_group(self.connection.number));
-            }
             Ok(ShareFetch) => {
                 drop(self.at_advertised_address());
                 names.topics.iter().for_each(|topic| self.record(Event::TopicRead(topic)));
             }
             _ => drop(self.at_advertised_address()),
-        }
-    }
-
-    pub(crate) fn asked_for_api_versions(&self, version: i16) {
-        self.observer.strict_notice.lock().on_api_versions(self.connection.number, version);
-    }
-
-    /// Records that the client is about to get a topic that its Metadata request has created.
-    pub(crate) fn got_new_topic(&self, topic: &str, client_id: &str, metadata_version: i16) {
-        let ConnectionInfo { node, number, .. } = self.connection;
-        // With ZooKeeper, Kafka returns LEADER_NOT_AVAILABLE, which these clients expect.
-        if !is_before(node.testing.as_version, FIRST_WITH_KRAFT) {
-            let is_only_broker = node.metadata.image().brokers().nth(1).is_none();
-            let creation = AutoCreation { topic, client_id, metadata_version, is_only_broker };
-            strict_notice::log(self.observer.strict_notice.lock().on_auto_created(*number, creation));
         }
     }
 

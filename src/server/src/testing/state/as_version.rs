@@ -11,9 +11,9 @@ pub use ottla_protocol::generated::releases::Release;
 /// Earlier releases ran with ZooKeeper in production.
 pub(crate) const FIRST_WITH_KRAFT: (u32, u32) = (3, 3);
 
-/// Whether the node acts as a release before this major and minor version, with or without `--strict`.
+/// Whether the node acts as a release before this major and minor version.
 pub(crate) fn is_before(release: Option<&Release>, (major, minor): (u32, u32)) -> bool {
-    Strictness::strict(release.map(|release| release.name)).is_before(major, minor)
+    Strictness::of_release(release.map(|release| release.name)).is_before(major, minor)
 }
 
 /// Parses a Kafka release such as `3.6` or `3.6.2`. Returns `None` for the release that Ottla implements by default.

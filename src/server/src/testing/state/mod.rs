@@ -1,20 +1,17 @@
 //! A node's state for the test features and the web UI. It belongs to the layer of the node, which holds it.
 //!
 //! [`controls`] has the `faults`, [`consumers`], [`chaos`] and its `races`. [`observer`] collects what the diagnoses need,
-//! and [`seeds`] has what `--topic` and `--seed` declare. [`leader_move`] and [`as_version`] serve one feature each, and
-//! `first_use` and `strict_notice` a node with and without `--strict`.
+//! and [`seeds`] has what `--topic` and `--seed` declare. [`leader_move`] and [`as_version`] serve one feature each.
 
 pub mod as_version;
 pub mod chaos;
 pub mod consumers;
 pub mod controls;
 pub(crate) mod faults;
-pub(crate) mod first_use;
 pub mod leader_move;
 pub mod observer;
 pub mod races;
 pub mod seeds;
-pub mod strict_notice;
 
 use super::state::as_version::Release;
 use super::state::controls::Controls;

@@ -3,7 +3,6 @@
 //!
 //! A connection's [`Observed`] is locked before the node's tables.
 
-use super::strict_notice::{self, StrictNotice};
 use crate::node::Node;
 use ottla_base::ids::is_internal_topic;
 use ottla_base::sync::Mutex;
@@ -37,7 +36,6 @@ pub struct Observer {
     /// The advertised host names that have been looked up.
     looked_up: Mutex<BTreeSet<String>>,
     dir: Option<PathBuf>,
-    pub(crate) strict_notice: Mutex<StrictNotice>,
 }
 
 /// What has been seen of one connection.
@@ -79,7 +77,6 @@ impl Observer {
             connections: Mutex::default(),
             looked_up: Mutex::default(),
             dir,
-            strict_notice: Mutex::default(),
         })
     }
 
@@ -135,7 +132,6 @@ impl Observer {
 
     pub(crate) fn remove_connection(&self, number: usize) {
         self.connections.lock().remove(&number);
-        strict_notice::log(self.strict_notice.lock().on_closed(number));
     }
 
     pub(crate) fn connections(&self) -> ClientConnections {
@@ -170,12 +166,8 @@ impl Node {
         Some(self.testing.observer.as_ref()?.activity.snapshot(find, self.clock.now().wall_ms))
     }
 
-    /// Writes the observations to the directory of [`DIR_VARIABLE`], if that exists. The node is stopping, so this also
-    /// logs a deferred notice about `--strict`.
+    /// Writes the observations to the directory of [`DIR_VARIABLE`], if that exists.
     pub fn save_observations(&self) -> io::Result<()> {
-        strict_notice::log(
-            self.testing.observer.as_ref().and_then(|observer| observer.strict_notice.lock().on_stopping()),
-        );
         let dir = self.testing.observer.as_ref().and_then(|observer| observer.dir.as_ref()).filter(|dir| dir.is_dir());
         let Some((dir, observations)) = dir.and_then(|dir| Some((dir, self.observations()?))) else { return Ok(()) };
         let create =

@@ -1,27 +1,23 @@
-//! Under `--strict`, takes the order out of lists that Ottla sorts and Kafka does not.
+//! The order of the lists that Kafka does not sort. Sorted lists would hide the mistake of a client that relies on them.
 //!
 //! The order is fixed, so that a test stays deterministic. It is Kafka's where that is simple to compute, because a
 //! test that passes on Kafka by luck should pass here too.
 
 use ottla_base::errors::KafkaError;
-use ottla_java::{hash_order, hash_order_sized, string_hash};
-use ottla_metadata::MetadataImage;
+use ottla_coordinator::group::api::FetchedTopic;
+use ottla_java::{hash_order, hash_order_sized, string_hash, timeline_order};
 use ottla_protocol::messages::describe_client_quotas_response::EntryData;
 use ottla_protocol::messages::metadata_response::MetadataResponseTopic;
-use ottla_protocol::messages::{
-    DescribeAclsResponse, DescribeClientQuotasResponse, DescribeLogDirsResponse, ListConfigResourcesResponse,
-    MetadataRequest, MetadataResponse, OffsetFetchRequest, OffsetFetchResponse,
-};
+use ottla_protocol::messages::{DescribeClientQuotasResponse, ListConfigResourcesResponse, MetadataRequest};
 
 /// A Scala set of up to this many items keeps their order.
 const ORDERED_SET_MAX: usize = 4;
 
-pub(super) fn metadata(request: &MetadataRequest, response: &mut MetadataResponse) {
-    let topics = &mut response.topics;
+pub(super) fn metadata(request: &MetadataRequest, topics: &mut [MetadataResponseTopic]) {
     let name = |topic: &MetadataResponseTopic| string_hash(topic.name.as_ref().map_or("", |name| name.as_str()));
     match request.topics.as_deref().unwrap_or_default() {
         [] => hash_order(topics, name),
-        asked if asked.len() > ORDERED_SET_MAX => scatter(topics, name),
+        asked if asked.len() > ORDERED_SET_MAX => timeline_order(topics, name),
         asked => topics.sort_by_key(|topic| {
             asked
                 .iter()
@@ -37,27 +33,15 @@ pub(super) fn metadata(request: &MetadataRequest, response: &mut MetadataRespons
     });
 }
 
-/// Named partitions keep the order of the request.
-pub(super) fn offsets(image: &MetadataImage, request: &OffsetFetchRequest, response: &mut OffsetFetchResponse) {
-    if request.topics.is_none() {
-        scatter(&mut response.topics, |topic| string_hash(&topic.name));
-        response.topics.iter_mut().for_each(|topic| scatter(&mut topic.partitions, |it| it.partition_index));
-    }
-    for (_, group) in request.groups.iter().zip(&mut response.groups).filter(|(asked, _)| asked.topics.is_none()) {
-        // From version 10 on, the response has only the topics' ids.
-        scatter(&mut group.topics, |topic| {
-            string_hash(image.topic_name(topic.topic_id).map_or(&topic.name, |name| name))
-        });
-        group.topics.iter_mut().for_each(|topic| scatter(&mut topic.partitions, |it| it.partition_index));
-    }
+/// Orders all offsets of a group. Named partitions keep the order of the request instead.
+pub(super) fn offsets(topics: &mut [FetchedTopic]) {
+    timeline_order(topics, |topic| string_hash(&topic.name));
+    topics.iter_mut().for_each(|topic| timeline_order(&mut topic.partitions, |it| it.partition));
 }
 
-pub(super) fn log_dirs(response: &mut DescribeLogDirsResponse) {
-    response.results.iter_mut().for_each(|directory| scatter(&mut directory.topics, |topic| string_hash(&topic.name)));
-}
-
-pub(super) fn acls(response: &mut DescribeAclsResponse) {
-    scatter(&mut response.resources, |resource| string_hash(&resource.resource_name));
+/// Orders named items where Kafka's exact order is too complex to imitate. It also separates names that differ by a digit.
+pub(super) fn scatter<T>(items: &mut [T], name: impl Fn(&T) -> &str) {
+    timeline_order(items, |item| string_hash(name(item)));
 }
 
 /// Kafka copies the matches of a filter into a map of their size.
@@ -82,10 +66,4 @@ pub(super) fn config_resources(response: &mut ListConfigResourcesResponse) {
     for alike in response.config_resources.chunk_by_mut(|a, b| a.resource_type == b.resource_type) {
         hash_order(alike, |resource| string_hash(&resource.resource_name));
     }
-}
-
-/// Orders items as Kafka's `TimelineHashMap` does, except within a slot. It also separates names that differ by a digit.
-fn scatter<T>(items: &mut [T], hash: impl Fn(&T) -> i32) {
-    const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
-    items.sort_by_cached_key(|item| i64::from(hash(item)).cast_unsigned().wrapping_mul(GOLDEN_RATIO));
 }
