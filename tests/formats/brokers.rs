@@ -17,9 +17,9 @@ use ottla_broker::boot::Options;
 use ottla_config::strict::Strictness;
 use ottla_protocol::api::PEER;
 use ottla_protocol::lost_offsets::{LostOffsetsRequest, LostOffsetsResponse};
+use ottla_registry::admission;
 use ottla_registry::call::{Call, Reply, Sender};
 use ottla_registry::request::SEED_METHOD;
-use ottla_registry::strict;
 use ottla_server::handlers::observations::{self, Part};
 use ottla_server::handlers::seeded_batches::Chunk;
 use ottla_server::peers::fetched;
@@ -56,13 +56,13 @@ pub(super) fn written() -> Vec<(&'static str, Bytes)> {
     all
 }
 
-/// A registration that only strict mode rejects, as a strict node forwards it.
+/// A registration with an invalid namespace, as a strict node forwards it.
 fn strict_call() -> Call {
     let schema = json!({ "type": "record", "name": "R", "namespace": "my-shop", "fields": [] });
     let body = json!({ "schema": schema.to_string() }).to_string().into();
     let mut call = Call { method: "POST".to_owned(), target: "/subjects/s/versions".to_owned(), body };
     let header = |name: &str| if name == "content-type" { "application/json" } else { "" };
-    strict::admit(&mut call, Strictness::strict(None), header).unwrap();
+    admission::admit(&mut call, Strictness::strict(None), header).unwrap();
     call
 }
 
@@ -176,15 +176,15 @@ fn observations_are_exchanged_with_a_release() {
 }
 
 #[test]
-fn the_registry_is_strict_for_a_call_that_a_strict_release_forwards() {
+fn the_registry_checks_a_call_that_a_release_forwards_with_or_without_strict_mode() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::of(super::options_with_registry(dir.path()));
     // The first write creates the registry's topic.
     assert_eq!(schemas::register(dir.path(), "other", &json!({ "schema": r#""long""# })), 1);
     let status = |request: &[u8]| Reply::decode(call(&mut broker.connect(), request)).unwrap().status;
     assert_eq!(status(&recorded()["schemas/call/strict"]), 422);
-    let lenient = Call { target: "/subjects/s/versions".to_owned(), ..strict_call() };
-    assert_eq!(status(&lenient.encode(Sender::Broker)), 200);
+    let unmarked = Call { target: "/subjects/s/versions".to_owned(), ..strict_call() };
+    assert_eq!(status(&unmarked.encode(Sender::Broker)), 422);
 }
 
 #[test]

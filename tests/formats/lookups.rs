@@ -117,6 +117,12 @@ fn every_id_version_and_lookup_of_every_format_is_unchanged() {
                 wait_for("the registry", || call(&home.join(URL_FILE), "GET", "/subjects", None).0 == 200);
                 for (method, path, body, released) in &recorded {
                     assert_eq!(ok(home, method, path, body.as_ref()), *released, "{method} {path} {body:?}");
+                    // A producer that registers what it could look up gets no second version.
+                    let (subject, query) = path.split_once('?').unwrap_or((path, ""));
+                    if method == "POST" && !subject.ends_with("/versions") {
+                        let registered = ok(home, method, &format!("{subject}/versions?{query}"), body.as_ref());
+                        assert_eq!(registered, *released, "{path} {body:?}");
+                    }
                 }
             },
         );

@@ -4,7 +4,9 @@ use crate::harness::client::Client;
 use crate::harness::fixture::*;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
 use kafka_protocol::messages::*;
+use ottla_base::errors::KafkaError;
 use ottla_base::ids::Uuid;
+use ottla_record::compression::Compression;
 use std::time::Instant;
 
 fn topic(client: &mut Client, partitions: i32) -> String {
@@ -461,4 +463,17 @@ fn a_waiting_fetch_learns_that_its_topic_is_deleted() {
     let response = client.receive::<FetchRequest>(12);
     let [(0, error, 0)] = outcome(&response)[..] else { panic!("{response:?}") };
     assert!([3, 6].contains(&error), "{error}");
+}
+
+#[test]
+fn a_search_by_timestamp_fails_at_a_compressed_record_above_the_topics_limit() {
+    let broker = Broker::start();
+    let client = &mut broker.connect();
+    create(client, "t", 1, &[]);
+    let large = build(|b| _ = b.compression(Compression::Zstd(3)).append_kv(now_ms(), None, Some(&[b'x'; 100])));
+    assert_eq!(produce(client, "t", large).error_code, 0);
+    assert_eq!(list_offsets(client, "t", &[(0, 0)])[0].error_code, 0);
+    let set = 0;
+    assert_eq!(super::configs::alter(client, "t", &[("max.decompressed.message.bytes", set, Some("10"))]).0, 0);
+    wait_for("the limit", || list_offsets(client, "t", &[(0, 0)])[0].error_code == KafkaError::InvalidRecord.code());
 }

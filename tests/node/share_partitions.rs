@@ -138,7 +138,7 @@ fn write(client: &mut Client, count: usize) {
     assert_eq!(produce(client, "t", batch(&vec!["v"; count])).error_code, 0);
 }
 
-fn configure(client: &mut Client, of_group: &[(&str, &str)]) {
+pub(crate) fn configure(client: &mut Client, of_group: &[(&str, &str)]) {
     let config = |(key, value): &(&str, &str)| AlterableConfig::default().with_name(s(key)).with_value(Some(s(value)));
     let resource = AlterConfigsResource::default().with_resource_type(32).with_resource_name(s("g"));
     let resources = vec![resource.with_configs(of_group.iter().map(config).collect())];

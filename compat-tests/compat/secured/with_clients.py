@@ -132,8 +132,8 @@ def run(stage: Stage) -> None:
                 stage.allow(single.open, {}, principal, "--producer", "--consumer", "--topic", prefix, "--group", prefix,
                             "--resource-pattern-type", "prefixed")
         topics = {(name, attempt): f"own-{name}-{attempt.mechanism}" for name in (*others, "official", "native") for attempt in ATTEMPTS}
-        if stage.target == "kafka" and "kcat" in others:
-            stage.report.skip("clients: kcat: SCRAM", "Kafka refuses the nonce of a librdkafka before 2.6.1, which kcat may have")
+        if "kcat" in others:
+            stage.report.skip("clients: kcat: SCRAM", "Kafka and Ottla reject the nonce of a librdkafka before 2.6.1, which kcat may have")
             topics = {(name, attempt): topic for (name, attempt), topic in topics.items() if name != "kcat" or attempt.mechanism not in SCRAMS}
         signed = [f"own-{name}-{where}" for name in ("official", "native") for where in ("FILE", "HTTP")]
         for topic in sorted({*topics.values(), *signed, "own-long", "own-longer", "own-limited"}):

@@ -61,75 +61,11 @@ leniencies! {
     /// With `group.protocol=streams` and `application.server`, an application gets UNKNOWN_SERVER_ERROR until its
     /// source topics are ready.
     EarlyStreamsEndpoint = "early-streams-endpoint",
-    /// A fetch of recent records ends with a complete batch, even if its size limit cuts the next one.
-    ///
-    /// A fetch can end with a partial batch.
-    CompleteBatches = "complete-batches",
-    /// A fetch from remote storage returns a batch even if its size limit is 0.
-    ///
-    /// A fetch from tiered storage with a size limit of 0 returns no records.
-    RemoteFirstBatch = "remote-first-batch",
-    /// A search by timestamp ignores `max.decompressed.message.bytes`.
-    ///
-    /// A search by timestamp gets INVALID_RECORD at a compressed record above `max.decompressed.message.bytes`, except
-    /// in tiered storage.
-    LargeRecordSearch = "large-record-search",
-    /// One partition may use all of a ShareFetch request's `max_bytes`.
-    ///
-    /// A ShareFetch divides `max_bytes` equally among its partitions.
-    ShareFetchBytes = "share-fetch-bytes",
-    /// A share consumer that exceeds its quota still gets the records that it has acquired.
-    ///
-    /// A share consumer above its quota gets no records, although they are locked and count as delivered.
-    ShareQuota = "share-quota",
-    /// An error to a share consumer names no leader, unless the leader has changed.
-    ///
-    /// Errors to a share consumer name broker 0 as the leader, which can stall franz-go before 1.22.3.
-    ShareLeaderHint = "share-leader-hint",
     /// A client may set topic settings that Apache Kafka does not have, except on a development node without a schema
     /// registry.
     ///
     /// Setting a topic's `confluent.*` validation settings gets INVALID_CONFIG, even with a schema registry.
     ExtraTopicSettings = "extra-topic-settings",
-    /// A SCRAM client may repeat its nonce, as librdkafka did before 2.6.1.
-    ///
-    /// librdkafka before 2.6.1 cannot use SCRAM, unless `--as-version` is below 4.0.
-    ScramNonce = "scram-nonce",
-    /// The parts of a SASL message that the broker does not use may be malformed.
-    ///
-    /// Malformed SASL messages fail, such as an extension named `trace_id` or a JWT with Base64 padding.
-    SaslSyntax = "sasl-syntax",
-    /// The claims of an OAuth token that the broker does not use may be invalid.
-    ///
-    /// A JWT fails if it has an invalid claim, such as an empty `scope` in a signed token, or `exp` in milliseconds on
-    /// a listener without `connections.max.reauth.ms`.
-    TokenClaims = "token-claims",
-    /// The schema registry ignores `Content-Type` and `Accept`.
-    ///
-    /// An unsupported `Content-Type` or `Accept`, as with plain `curl -d`, gets 415 or 406.
-    RegistryMediaTypes = "registry-media-types",
-    /// The schema registry understands spellings and routes that Confluent's does not. Strict mode rejects an
-    /// empty `schemaType`, the subject `__EMPTY`, and a GUID's `/schema`, `/subjects` and `/versions`.
-    ///
-    /// `compatibilityLevel`, `deleted_only` and `reference_format` are ignored. Other spellings, routes and JSON
-    /// Schemas that Confluent's registry does not understand are rejected.
-    RegistryApi = "registry-api",
-    /// The schema registry omits the response fields on which old Java clients fail.
-    ///
-    /// Old Java clients get fields that they cannot parse, unless `--as-version` is below 4.0.
-    RegistryOldClients = "registry-old-clients",
-    /// A new Avro schema may have any namespace, and letters outside ASCII in its names.
-    ///
-    /// An Avro namespace such as `my-shop`, or a name that is not ASCII, gets 42201.
-    AvroNames = "avro-names",
-    /// The schema registry accepts harmless changes of JSON Schema and Protobuf that Confluent's rules reject.
-    ///
-    /// Confluent's rules decide on JSON Schema and Protobuf changes, and reject some harmless ones.
-    RegistryCompatibility = "registry-compatibility",
-    /// The schema registry finds a schema in another spelling, or without its metadata.
-    ///
-    /// A schema in another spelling gets 40403 from a lookup, and registers as a new version.
-    RegistryLookup = "registry-lookup",
     /// The schema registry inherits each setting separately, even if the subject has a configuration.
     ///
     /// A subject or context with its own configuration inherits no settings. A missing compatibility level is the

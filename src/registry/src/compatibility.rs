@@ -69,7 +69,7 @@ fn incompatibilities(
         let mut found = Vec::new();
         for (_, reader, writer, direction) in directions.iter().filter(|(is_required, ..)| *is_required) {
             let describe = |Difference { rule, path, text }| format!("{rule} at {path}, with {direction}: {text}");
-            let differences = reader.differences(writer, is_lenient, submitted.strictness, &mut work)?;
+            let differences = reader.differences(writer, is_lenient, submitted.rules, &mut work)?;
             found.extend(differences.into_iter().map(describe));
         }
         if !found.is_empty() {
@@ -100,7 +100,7 @@ pub(crate) fn check(state: &State, request: &Request, subject: &str, version: Op
         Some(version) => Some(state.find(subject, version, false)?),
     };
     let mut submitted = SchemaRequest::of(state, request, subject, false)?.parse(state)?;
-    submitted.check_text(state, request, subject)?;
+    submitted.check_text(state, subject)?;
     submitted.inherit(state, subject);
     let settings = state.settings(Some(subject), submitted.strictness);
     if let Some(configured) = ConfiguredMetadata::of(&settings) {

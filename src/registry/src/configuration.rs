@@ -11,7 +11,7 @@ use crate::request::Request;
 use crate::reserved_fields::VALIDATE_FIELDS;
 use crate::settings::{CompatibilityLevel, IMPORT, LEVEL, MODES};
 use crate::state::State;
-use ottla_config::strict::{Leniency, Strictness};
+use ottla_config::strict::Strictness;
 use serde_json::{Value, json};
 
 const SETTINGS: &str = "compatibility, normalize, alias, compatibilityGroup, compatibilityPolicy, defaultMetadata, \
@@ -47,10 +47,7 @@ pub(crate) fn config(
 pub(crate) fn set_config(state: &State, request: &Request, subject: Option<String>) -> Result<Decision> {
     let mut requested = request.body()?;
     // Confluent's server uses this name only in responses, and silently ignores it in a request.
-    if !request.parameters.strictness.allows(Leniency::RegistryApi)
-        && requested.shift_remove(LEVEL).is_some()
-        && requested.is_empty()
-    {
+    if requested.shift_remove(LEVEL).is_some() && requested.is_empty() {
         return Ok(Decision::response(json!({})));
     }
     let mut settings = state.configs.get(&subject).cloned().unwrap_or_default();
@@ -59,7 +56,7 @@ pub(crate) fn set_config(state: &State, request: &Request, subject: Option<Strin
         let shown = value.to_string();
         let invalid = |allowed: &str| Code::InvalidLevel.says(format!("{name} is {shown}: {allowed}"));
         match (name.as_str(), &*value) {
-            ("compatibility" | LEVEL, level) => {
+            ("compatibility", level) => {
                 let level = CompatibilityLevel::parse(level.as_str().unwrap_or_default());
                 *value = level.map_err(|allowed| invalid(&allowed))?.name().into();
                 settings.insert(LEVEL.to_owned(), value.clone());

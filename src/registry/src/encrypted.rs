@@ -65,7 +65,12 @@ mod tests {
 
     fn version(subject: &str, version: i32, property: (&str, &str), is_deleted: bool) -> Record {
         let metadata = Some(json!({ "properties": { property.0: property.1 } }).to_string());
-        let stored = Stored { id: version, content: Arc::new(Content { metadata, ..Content::default() }), is_deleted };
+        let stored = Stored {
+            id: version,
+            content: Arc::new(Content { metadata, ..Content::default() }),
+            is_deleted,
+            is_exact: false,
+        };
         Record::Schema { subject: subject.to_owned(), version, stored: Some(stored) }
     }
 

@@ -3,8 +3,8 @@
 //!
 //! A [`call::Call`] is parsed into a [`request::Request`]. [`machine`] passes it to a handler in `reads`, `register`,
 //! `compatibility`, `deletion` or `configuration`, which reads the `state` and returns [`records`] and a reply.
-//! `search` finds a schema by id, GUID or version, and `lookup` and `strict_text` by its text. [`parsed`] leads to the
-//! three schema languages. [`validation`] serves a broker that checks the schema ids of records. `retired` has the
+//! `search` finds a schema by id, GUID or version, and `lookup` and `confluent_text` by its text. [`parsed`] leads to
+//! the three schema languages. [`validation`] serves a broker that checks the schema ids of records. `retired` has the
 //! schemas that a reset of the test controls has removed. `outcome` describes a call for the report of a failed test.
 //!
 //! Invariants
@@ -12,10 +12,12 @@
 //! - Every response, including an error, waits until the records that it depends on are committed.
 //! - An id that a client has received is never given to another schema of its context, unless an import asks for it.
 
+pub mod admission;
 pub mod call;
 mod compatibility;
 mod configuration;
 mod configured_metadata;
+mod confluent_text;
 mod content;
 mod contract;
 mod deletion;
@@ -37,8 +39,6 @@ mod retired;
 mod search;
 pub mod settings;
 mod state;
-pub mod strict;
-mod strict_text;
 #[cfg(test)]
 mod tests;
 pub mod validation;

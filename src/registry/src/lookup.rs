@@ -3,30 +3,25 @@
 //! The search is by text first, and only then by meaning. So a version is always found by its own text, even if another
 //! registry has stored it and Ottla cannot parse it.
 //!
-//! Strict mode finds only what Confluent's registry finds.
-//!
-//! By default, these differences are ignored:
+//! With [`Rules::Semantic`], these differences are ignored:
 //! - Avro: the order of attributes, and inlined references.
 //! - Protobuf: text or descriptor, and reformatting by Java's client.
 //! - JSON Schema: whitespace, and text after the schema.
 //!
-//! In strict mode, the metadata and rules must match too, and these differences count unless both sides normalize:
+//! With [`Rules::Confluent`], the metadata and rules must match too, and these differences count unless both sides
+//! normalize:
 //! - Avro: `1` or `1.0` as a default, and an empty `doc` of a type.
 //! - Protobuf: the spelling of type names, `map<…>` or an entry type, the order of imports and options, and the
 //!   division of `reserved`. An explicit default `json_name` and custom options always count.
-//!
-//! A strict request also finds its own text with a `syntax = "proto2"` line and one `reserved` statement for each
-//! value, because a seed stores that form.
 
 use crate::content::{AVRO, Content, Reference};
 use crate::contract::Fingerprints;
 use crate::errors::{Code, Result};
-use crate::parsed::{Parsed, referenced};
+use crate::parsed::{Parsed, Rules, referenced};
 use crate::records::Stored;
 use crate::state::State;
 use crate::{names, version_property};
 use ottla_base::work_memory::Denied;
-use ottla_config::strict::{Leniency, Strictness};
 use ottla_schema::Work;
 
 pub(crate) type Found<'a> = Option<(i32, &'a Stored)>;
@@ -39,30 +34,30 @@ pub(crate) struct Sought<'a> {
     pub parsed: &'a Parsed,
     /// See [`Parsed::may_find_ambiguous`]. It depends on the form in which the schema was sent.
     pub may_find_ambiguous: bool,
-    pub strictness: Strictness,
+    pub rules: Rules,
 }
 
 /// The hashes by which a stored version matches.
 struct Hashes {
     identities: [[u8; 16]; 2],
-    /// In strict mode, the version must also have one of these as its [`Parsed::identity_as_confluent`].
-    as_confluent: Option<[[u8; 16]; 2]>,
+    /// By Confluent's rules, the version must also have this [`Parsed::identity_as_confluent`].
+    as_confluent: Option<[u8; 16]>,
 }
 
 /// Finds `sent` by its text, without parsing. `versions` has the newest first.
 pub(crate) fn by_text<'a>(
     sent: &Content,
-    strictness: Strictness,
+    rules: Rules,
     versions: impl Iterator<Item = (i32, &'a Stored)>,
 ) -> Found<'a> {
-    let is_match = matcher(sent, strictness);
+    let is_match = matcher(sent, rules);
     let mut newest = None;
     for (version, stored) in versions {
         let content = &*stored.content;
         if content.text == sent.text && has_same_references(content, sent) && is_match(version, content) {
             // Earlier releases created a new version if metadata or rules were only spelled differently.
             let has_same_spelling = |own: &Option<String>, other: &Option<String>| {
-                own == other || own.is_none() && strictness.allows(Leniency::RegistryLookup)
+                own == other || own.is_none() && rules == Rules::Semantic
             };
             if has_same_spelling(&sent.metadata, &content.metadata) && has_same_spelling(&sent.rules, &content.rules) {
                 return Some((version, stored));
@@ -81,7 +76,7 @@ pub(crate) fn by_meaning<'a>(
     work: &mut Work,
 ) -> Result<Found<'a>> {
     let own = sought.content;
-    let is_match = matcher(own, sought.strictness);
+    let is_match = matcher(own, sought.rules);
     let mut alike = versions.filter(|(version, stored)| is_match(*version, &stored.content)).peekable();
     if alike.peek().is_none() {
         return Ok(None);
@@ -109,7 +104,7 @@ pub(crate) fn by_meaning<'a>(
             continue;
         }
         match hashes.as_confluent {
-            Some(all) if !all.contains(&Parsed::of(content, state, work)?.identity_as_confluent(&content.text)?) => {}
+            Some(hash) if hash != Parsed::of(content, state, work)?.identity_as_confluent(&content.text)? => {}
             _ => return Ok(Some((version, stored))),
         }
     }
@@ -117,17 +112,13 @@ pub(crate) fn by_meaning<'a>(
 }
 
 impl Hashes {
-    fn of(state: &State, Sought { content, parsed, strictness, .. }: Sought<'_>) -> Result<Hashes> {
+    fn of(state: &State, Sought { content, parsed, rules, .. }: Sought<'_>) -> Result<Hashes> {
         let is_changed = content.text != parsed.stored(false);
         let reparsed = is_changed.then(|| Parsed::of(content, state, &mut Work::default())).transpose()?;
         let stored = reparsed.as_ref().unwrap_or(parsed);
         let identities = [parsed.identity().hash, stored.identity().hash];
-        if strictness.allows(Leniency::RegistryLookup) {
-            return Ok(Hashes { identities, as_confluent: None });
-        }
-        // A seed is not strict, so it stores Confluent's text in the default layout.
-        let seeded = stored.identity_as_confluent(&stored.stored(false))?;
-        Ok(Hashes { identities, as_confluent: Some([stored.identity_as_confluent(&content.text)?, seeded]) })
+        let as_confluent = (rules == Rules::Confluent).then(|| stored.identity_as_confluent(&content.text));
+        Ok(Hashes { identities, as_confluent: as_confluent.transpose()? })
     }
 }
 
@@ -139,16 +130,15 @@ fn is_small(content: &Content, state: &State) -> bool {
 }
 
 /// Returns a predicate for a version and its content, which compares everything but the text.
-fn matcher(sent: &Content, strictness: Strictness) -> impl Fn(i32, &Content) -> bool {
+fn matcher(sent: &Content, rules: Rules) -> impl Fn(i32, &Content) -> bool {
     let fingerprints = Fingerprints::of(sent);
     let named_version = version_property::number(sent);
     // An Avro schema may be submitted with its references inlined. Confluent lets every type omit its references.
-    let ignores_references =
-        sent.references.is_empty() && (sent.schema_type == AVRO || !strictness.allows(Leniency::RegistryLookup));
+    let ignores_references = sent.references.is_empty() && (sent.schema_type == AVRO || rules == Rules::Confluent);
     move |version, stored| {
         stored.schema_type == sent.schema_type
             && (ignores_references || has_same_references(stored, sent))
-            && if strictness.allows(Leniency::RegistryLookup) {
+            && if rules == Rules::Semantic {
                 fingerprints.are_found_in(stored)
             } else {
                 fingerprints.are_exactly_in(stored, named_version == Some(version))

@@ -7,7 +7,7 @@
 
 use crate::errors::{Code, Result};
 use crate::names::{self, ANY, DEFAULT};
-use ottla_config::strict::{Leniency, Strictness};
+use ottla_config::strict::Strictness;
 use percent_encoding::percent_decode_str;
 
 /// The parameters that are rejected, because Confluent's server acts on them and Ottla does not implement them.
@@ -15,7 +15,7 @@ const UNSUPPORTED: [&str; 7] =
     ["aliases", "associationType", "deletedAsNegative", "findTags", "lifecycle", "resourceType", "ruleType"];
 /// Ottla's own parameter, which [`crate::legacy::mark`] adds.
 pub(crate) const LEGACY_FIELDS: &str = "legacyFields";
-/// Ottla's own parameter, which [`crate::strict::admit`] adds.
+/// Ottla's own parameter, which [`crate::admission::mark`] adds.
 pub(crate) const STRICT_MARK: &str = "ottlaStrict=true";
 
 #[derive(Clone, Debug, Default)]
@@ -86,13 +86,12 @@ impl Parameters {
         // As in Confluent's server, an unknown format returns the stored form.
         let choice = |known: &[&'static str]| known.iter().copied().find(|it| it.eq_ignore_ascii_case(&value));
         self.is_from_newer_client |= matches!(name, "normalize" | "subject" | "format" | "withReferenced");
-        // Confluent's client for Python sends the spellings with an underscore.
+        // Confluent's client for Python sends `deleted_only` and `reference_format`, which its server ignores too.
         match name {
-            "deleted_only" | "reference_format" if !self.strictness.allows(Leniency::RegistryApi) => {}
             "contextPrefix" => self.context_prefix = value,
             "defaultToGlobal" => self.default_to_global = is_true,
             "deleted" => self.deleted = is_true,
-            "deletedOnly" | "deleted_only" => self.deleted_only |= is_true,
+            "deletedOnly" => self.deleted_only = is_true,
             "fetchMaxId" => self.fetch_max_id = is_true,
             "force" => self.force = is_true,
             "format" if choice(&["ignore_extensions"]).is_some() => {
@@ -106,7 +105,7 @@ impl Parameters {
             "offset" => self.offset = count()?,
             "permanent" => self.permanent = is_true,
             "recursive" => self.recursive = is_true,
-            "referenceFormat" | "reference_format" => self.qualifies_references = choice(&["qualified"]).is_some(),
+            "referenceFormat" => self.qualifies_references = choice(&["qualified"]).is_some(),
             "subject" => self.subject = value,
             "subjectPrefix" => self.subject_prefix = Some(value),
             "verbose" => self.verbose = is_true,

@@ -5,7 +5,6 @@ use crate::errors::{Code, Error, Result};
 use crate::names;
 use crate::state::State;
 use ottla_base::work_memory::{self, Denied};
-use ottla_config::strict::{Leniency, Strictness};
 use ottla_schema::protobuf::confluent::Normalization;
 use ottla_schema::{
     DecodedText, Difference, Extent, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work, avro, json, protobuf,
@@ -24,6 +23,16 @@ pub enum Parsed {
     Avro(avro::Schema),
     Protobuf(Box<protobuf::Schema>),
     Json(json::Schema),
+}
+
+/// The rules by which schemas are found and compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Rules {
+    /// The verdict of Confluent's registry, which clients get.
+    Confluent,
+    /// Only the meaning counts. This applies to seeds, which describe existing data, and to the lookup of versions that
+    /// are not [exact](crate::records::Stored::is_exact).
+    Semantic,
 }
 
 /// The key that a look-up compares when the texts differ.
@@ -83,7 +92,7 @@ impl Parsed {
         }
     }
 
-    /// Returns the text that strict mode stores for a valid Protobuf schema.
+    /// Returns the text that Confluent's registry stores for a valid Protobuf schema.
     pub(crate) fn protobuf_as_confluent(
         content: &Content,
         state: &State,
@@ -105,18 +114,19 @@ impl Parsed {
         Ok(hash(&work_memory::for_request(print).map_err(without_memory)?.map_err(invalid)?))
     }
 
-    /// Runs the checks that only new versions must pass.
-    pub(crate) fn check_new(&self, strictness: Strictness) -> Result<()> {
-        if let Parsed::Json(schema) = self
-            && !strictness.allows(Leniency::RegistryApi)
-        {
-            return schema.check_as_confluent().map_err(|why| invalid(format!("{why} (--strict)")));
-        }
+    /// Rejects an Avro default that does not match its type. Only new versions must pass this.
+    pub(crate) fn check_defaults(&self) -> Result<()> {
         let Parsed::Avro(schema) = self else { return Ok(()) };
-        if !strictness.allows(Leniency::AvroNames) {
-            schema.check_names().map_err(|why| invalid(format!("{why} (--strict)")))?;
-        }
         schema.check_defaults().map_err(invalid)
+    }
+
+    /// Rejects what Ottla can parse, but Confluent's registry cannot.
+    pub(crate) fn check_as_confluent(&self) -> Result<()> {
+        match self {
+            Parsed::Avro(schema) => schema.check_names().map_err(invalid),
+            Parsed::Json(schema) => schema.check_as_confluent().map_err(invalid),
+            Parsed::Protobuf(_) => Ok(()),
+        }
     }
 
     /// Parses the reply to a request for a schema with `withReferenced=true`.
@@ -209,10 +219,10 @@ impl Parsed {
         &self,
         writer: &Parsed,
         is_lenient: bool,
-        strictness: Strictness,
+        rules: Rules,
         work: &mut Work,
     ) -> Result<Vec<Difference>> {
-        let as_confluent = !strictness.allows(Leniency::RegistryCompatibility);
+        let as_confluent = rules == Rules::Confluent;
         let compare = || match (self, writer) {
             (Parsed::Avro(reader), Parsed::Avro(writer)) => reader.differences(writer, work),
             (Parsed::Protobuf(reader), Parsed::Protobuf(writer)) if as_confluent => {

@@ -11,6 +11,8 @@ use std::sync::Arc;
 /// The configuration of this subject holds the highest id that its context has assigned. After a permanent deletion and
 /// compaction no other record would hold that id. Other registries see the configuration of a subject without schemas.
 const HIGHEST_ID_SUBJECT: &str = "__ottla_highest_id";
+/// The field of [`Stored::is_exact`]. Confluent's registry and earlier releases ignore it.
+const EXACT_FIELD: &str = "ottlaExact";
 /// Only Confluent's cloud has other tenants.
 const TENANT: &str = "default";
 
@@ -20,6 +22,9 @@ pub struct Stored {
     pub(crate) id: i32,
     pub(crate) content: Arc<Content>,
     pub(crate) is_deleted: bool,
+    /// Whether only Confluent's lookup finds it. The versions of seeds, earlier releases and other registries are also
+    /// found in other spellings, because their producers may rely on that.
+    pub(crate) is_exact: bool,
 }
 
 /// A record of `_schemas`. A subject of `None` is the default context, and a value of `None` a tombstone.
@@ -81,8 +86,9 @@ impl Record {
                 let read = |value: Map<String, Value>| {
                     let id = as_i32(value.get("id")?)?;
                     let is_deleted = value.get("deleted") == Some(&Value::Bool(true));
+                    let is_exact = value.get(EXACT_FIELD) == Some(&Value::Bool(true));
                     let content = Content { context: context.to_owned(), ..Content::of_record(&value)? };
-                    Some(Stored { id, content: Arc::new(content), is_deleted })
+                    Some(Stored { id, content: Arc::new(content), is_deleted, is_exact })
                 };
                 let stored = value.map_or(Some(None), |value| read(value).map(Some))?;
                 Record::Schema { subject: subject?, version: as_i32(&key["version"])?, stored }
@@ -118,13 +124,16 @@ impl Record {
         };
         Some(match self {
             Record::Schema { subject, version, stored } => {
-                let value = stored.as_ref().map(|Stored { id, content, is_deleted }| {
+                let value = stored.as_ref().map(|Stored { id, content, is_deleted, is_exact }| {
                     let mut value = json!({ "subject": subject, "version": version, "id": id });
                     content.write_record(&mut value);
                     if let Some(fields) = value.as_object_mut().filter(|_| content.schema_type == AVRO) {
                         fields.shift_remove("schemaType");
                     }
                     value["deleted"] = (*is_deleted).into();
+                    if *is_exact {
+                        value[EXACT_FIELD] = true.into();
+                    }
                     value
                 });
                 (json!({ "keytype": "SCHEMA", "subject": subject, "version": version, "magic": 1 }), value)

@@ -1,21 +1,21 @@
 //! Looks up a submitted schema in a subject, and registers it as a new version.
 
 use crate::configured_metadata::ConfiguredMetadata;
+use crate::confluent_text::{self, Purpose};
 use crate::content::{Content, Reference, as_i32};
 use crate::contract::java_order;
 use crate::errors::{Code, Result, no_subject};
 use crate::lookup::{self, Sought};
 use crate::machine::Decision;
 use crate::names::{self, DEFAULT};
-use crate::parsed::{Parsed, invalid};
+use crate::parsed::{Parsed, Rules, invalid};
 use crate::reads::version_json;
 use crate::records::{Record, Stored};
-use crate::request::{NORMALIZE_FIELD, Request, Version};
+use crate::request::{NORMALIZE_FIELD, Request, Route, Version};
 use crate::settings::IMPORT;
 use crate::state::State;
-use crate::strict_text::{self, Purpose};
 use crate::{compatibility, retired, search, version_property};
-use ottla_config::strict::{Leniency, Strictness};
+use ottla_config::strict::Strictness;
 use ottla_schema::protobuf::confluent::Normalization;
 use ottla_schema::{TEXT_BYTES_MAX, Work};
 use serde_json::{Map, Value, json};
@@ -37,7 +37,10 @@ pub(crate) struct SchemaRequest {
     id: Option<i32>,
     version: Option<Version>,
     strictness: Strictness,
-    /// Whether the body has the field [`NORMALIZE_FIELD`].
+    rules: Rules,
+    /// Whether the search skips the versions that are [exact](Stored::is_exact).
+    skips_exact: bool,
+    /// Whether the body sets the field [`NORMALIZE_FIELD`].
     is_normalizing_seed: bool,
     purpose: Purpose,
 }
@@ -54,6 +57,7 @@ pub(crate) struct SubmittedSchema {
     pub parsed: Parsed,
     pub work: Work,
     pub strictness: Strictness,
+    pub rules: Rules,
     /// See [`Parsed::may_find_ambiguous`].
     may_find_ambiguous: bool,
     /// The id that an import asks for.
@@ -67,8 +71,8 @@ impl SchemaRequest {
     pub(crate) fn of(state: &State, request: &Request, subject: &str, with_deleted: bool) -> Result<SchemaRequest> {
         let body = request.body_without(&UNSUPPORTED)?;
         let strictness = request.parameters.strictness;
-        if !strictness.allows(Leniency::RegistryApi) && body.get("schemaType").is_some_and(|name| name == "") {
-            return Err(invalid("schemaType is empty, but must be AVRO, PROTOBUF, JSON or absent (--strict)"));
+        if body.get("schemaType").is_some_and(|name| name == "") {
+            return Err(invalid("schemaType is empty, but must be AVRO, PROTOBUF, JSON or absent"));
         }
         let types = "schema and schemaType must be strings, references a list of {name, subject, version}, metadata and ruleSet objects";
         let mut content = Content::of(&body).ok_or_else(|| invalid(types))?;
@@ -112,18 +116,31 @@ impl SchemaRequest {
             _ => positive(&body, "version")?.map(Version::Number),
         };
         let purpose = Purpose::Register;
-        Ok(SchemaRequest { content, normalization, id, version, strictness, is_normalizing_seed, purpose })
+        let is_seed = matches!(request.route, Route::Seed(_)) || body.contains_key(NORMALIZE_FIELD);
+        let rules = if is_seed { Rules::Semantic } else { Rules::Confluent };
+        Ok(SchemaRequest {
+            content,
+            normalization,
+            id,
+            version,
+            strictness,
+            rules,
+            skips_exact: false,
+            is_normalizing_seed,
+            purpose,
+        })
     }
 
     pub(crate) fn parse(self, state: &State) -> Result<SubmittedSchema> {
-        let SchemaRequest { mut content, normalization, id, version, strictness, is_normalizing_seed, .. } = self;
+        let SchemaRequest { mut content, normalization, id, version, strictness, rules, is_normalizing_seed, .. } =
+            self;
         let mut work = Work::default();
         let mut parsed = Parsed::of(&content, state, &mut work)?;
         if normalization == Normalization::ByClient {
             parsed = parsed.for_normalizing_client(&content, state, &mut work)?;
         }
         let may_find_ambiguous = parsed.may_find_ambiguous();
-        let as_confluent = is_normalizing_seed || !strictness.allows(Leniency::RegistryLookup);
+        let as_confluent = is_normalizing_seed || rules == Rules::Confluent;
         if as_confluent && matches!(parsed, Parsed::Protobuf(_)) {
             drop(parsed);
             content.text = Parsed::protobuf_as_confluent(&content, state, normalization)?;
@@ -132,11 +149,36 @@ impl SchemaRequest {
             content.text = parsed.stored(normalization != Normalization::None);
         }
         check_size(&content)?;
-        Ok(SubmittedSchema { content, parsed, work, strictness, may_find_ambiguous, id, version })
+        Ok(SubmittedSchema { content, parsed, work, strictness, rules, may_find_ambiguous, id, version })
     }
 
     fn configured_metadata(&self, state: &State, subject: &str) -> Option<ConfiguredMetadata> {
         ConfiguredMetadata::of(&state.settings(Some(subject), self.strictness))
+    }
+
+    /// Runs `find` by the request's rules, and by meaning for the versions that are not [exact](Stored::is_exact). A match
+    /// among those gives way only to an exact version, so that a producer keeps the id that it had before an upgrade.
+    fn find_keeping_ids<'a>(
+        self,
+        state: &'a State,
+        subject: &str,
+        find: impl Fn(SchemaRequest) -> Result<Lookup<'a>>,
+    ) -> Result<Lookup<'a>> {
+        let has = |is_exact: bool| state.versions(subject, true).any(|(_, it)| it.is_exact == is_exact);
+        if self.rules == Rules::Semantic || !has(false) {
+            return find(self);
+        }
+        let by_meaning = match find(SchemaRequest { rules: Rules::Semantic, skips_exact: true, ..self.clone() }) {
+            Ok(Lookup::Found(version, stored)) => Some(Lookup::Found(version, stored)),
+            Err(error) if error.code == Code::Unavailable => return Err(error),
+            _ => None,
+        };
+        let Some(found) = by_meaning else { return find(self) };
+        match has(true).then(|| find(self)) {
+            Some(Ok(Lookup::Found(version, stored))) if stored.is_exact => Ok(Lookup::Found(version, stored)),
+            Some(Err(error)) if error.code == Code::Unavailable => Err(error),
+            _ => Ok(found),
+        }
     }
 
     /// Looks for the version that makes a registration unnecessary. A version without the configured metadata counts
@@ -148,7 +190,7 @@ impl SchemaRequest {
         }
         if state.mode(Some(subject)) == IMPORT {
             return self.find_in(state, subject, false);
-        } else if !self.strictness.allows(Leniency::RegistryLookup) {
+        } else if self.rules == Rules::Confluent {
             return self.find_registered_as_confluent(state, subject);
         }
         if let Some(configured) = self.configured_metadata(state, subject) {
@@ -249,14 +291,16 @@ impl SchemaRequest {
 
     /// Like `find_after`, for the references in their present order.
     fn find_in_order<'a>(self, state: &'a State, subject: &str, with_deleted: bool, after: i32) -> Result<Lookup<'a>> {
-        let SchemaRequest { id, strictness, normalization, purpose, .. } = self;
+        let SchemaRequest { id, rules, skips_exact, normalization, purpose, .. } = self;
         let asked = self.version.map(|asked| state.find(subject, asked, false).ok().map(|(version, _)| version));
         let is_asked = |(version, stored): &(i32, &Stored)| {
-            *version > after && id.is_none_or(|id| id == stored.id) && asked.is_none_or(|it| it == Some(*version))
+            *version > after
+                && !(skips_exact && stored.is_exact)
+                && id.is_none_or(|id| id == stored.id)
+                && asked.is_none_or(|it| it == Some(*version))
         };
         let versions = || state.versions(subject, with_deleted).rev().filter(is_asked);
-        let as_sent =
-            lookup::by_text(&self.content, strictness, versions()).map(|(version, it)| Lookup::Found(version, it));
+        let as_sent = lookup::by_text(&self.content, rules, versions()).map(|(version, it)| Lookup::Found(version, it));
         let mut submitted = match as_sent {
             Some(found) if normalization == Normalization::None => return Ok(found),
             _ => match self.clone().parse(state) {
@@ -265,12 +309,12 @@ impl SchemaRequest {
             },
         };
         let SubmittedSchema { ref content, ref parsed, may_find_ambiguous, ref mut work, .. } = submitted;
-        let found = match lookup::by_text(content, strictness, versions()) {
-            // Another layout must not count for such a seed, because a strict lookup may miss it.
+        let found = match lookup::by_text(content, rules, versions()) {
+            // Another layout must not count for such a seed, because the seed asks for Confluent's normalized text.
             None if !self.is_normalizing_seed => {
-                let sought = Sought { content, parsed, may_find_ambiguous, strictness };
+                let sought = Sought { content, parsed, may_find_ambiguous, rules };
                 lookup::by_meaning(state, sought, versions(), work)?
-                    .or_else(|| strict_text::find(state, &self.content, normalization, purpose, sought, versions))
+                    .or_else(|| confluent_text::find(state, &self.content, normalization, purpose, sought, versions))
             }
             found => found,
         };
@@ -280,13 +324,31 @@ impl SchemaRequest {
 
 impl SubmittedSchema {
     /// Runs the checks for new versions, unless the subject already has this text.
-    pub(crate) fn check_text(&self, state: &State, request: &Request, subject: &str) -> Result<()> {
-        let is_stored = state.versions(subject, false).any(|(_, it)| it.content.text == self.content.text);
-        if is_stored { Ok(()) } else { self.parsed.check_new(request.parameters.strictness) }
+    pub(crate) fn check_text(&self, state: &State, subject: &str) -> Result<()> {
+        if state.versions(subject, false).any(|(_, it)| it.content.text == self.content.text) {
+            return Ok(());
+        }
+        // A subject that already has a namespace such as `my-shop` could otherwise get no compatible version.
+        if self.rules == Rules::Confluent
+            && let Err(error) = self.parsed.check_as_confluent()
+            && !is_latest_invalid_for_confluent(state, subject)?
+        {
+            return Err(error);
+        }
+        self.parsed.check_defaults()
     }
 
     pub(crate) fn inherit(&mut self, state: &State, subject: &str) {
         inherit(&mut self.content, state, subject);
+    }
+}
+
+fn is_latest_invalid_for_confluent(state: &State, subject: &str) -> Result<bool> {
+    let Some((_, latest)) = state.versions(subject, false).next_back() else { return Ok(false) };
+    match Parsed::of(&latest.content, state, &mut Work::default()) {
+        Ok(parsed) => Ok(parsed.check_as_confluent().is_err()),
+        Err(error) if error.code == Code::Unavailable => Err(error),
+        Err(_) => Ok(false),
     }
 }
 
@@ -331,27 +393,24 @@ fn positive(body: &Map<String, Value>, name: &str) -> Result<Option<i32>> {
     Ok(body.get(name).map(read).transpose()?.filter(|number| *number > 0))
 }
 
-/// Handles a lookup. If only strict mode hides the schema, the error says so.
+/// Handles a lookup. If the subject has the schema in another spelling, the error says so.
 pub(crate) fn look_up(state: &State, request: &Request, subject: &str) -> Result<Value> {
-    look_up_in_contexts(state, request, subject).map_err(|error| {
-        if error.code != Code::SchemaNotFound || request.parameters.strictness.allows(Leniency::RegistryLookup) {
+    look_up_in_contexts(state, request, subject, None).map_err(|error| {
+        if error.code != Code::SchemaNotFound {
             return error;
         }
-        let mut lenient = request.clone();
-        lenient.parameters.strictness = Strictness::default();
-        let Ok(found) = look_up_in_contexts(state, &lenient, subject) else { return error };
+        let Ok(found) = look_up_in_contexts(state, request, subject, Some(Rules::Semantic)) else { return error };
         error.code.says(format!(
             "{}. Version {} is the same schema, but Confluent's registry does not find it, because it is written \
-             differently or has other metadata or rules (--strict). Register and look up the schema with \
-             normalize=true (normalize.schemas=true in a serializer, `normalize: true` for a schema in a seed), or \
-             register exactly what the client sends",
+             differently or has other metadata or rules. Register and look up the schema with normalize=true \
+             (normalize.schemas=true in a serializer), or register exactly what the client sends",
             error.message, found["version"]
         ))
     })
 }
 
-/// Looks in the subject, and then in the subjects of the same name in other contexts.
-fn look_up_in_contexts(state: &State, request: &Request, subject: &str) -> Result<Value> {
+/// Looks in the subject, and then in the subjects of the same name in other contexts. `rules` replaces the request's.
+fn look_up_in_contexts(state: &State, request: &Request, subject: &str, rules: Option<Rules>) -> Result<Value> {
     let with_deleted = request.parameters.deleted;
     let subjects = std::iter::once(subject.to_owned()).chain(search::in_other_contexts(state, subject));
     let mut first_error = None;
@@ -360,13 +419,13 @@ fn look_up_in_contexts(state: &State, request: &Request, subject: &str) -> Resul
         if steps > Work::STEPS_MAX {
             return Err(Code::TooLarge.says("Too many contexts have a subject of this name: name the context"));
         }
-        let find = |sent| {
-            let sent = SchemaRequest { id: None, version: None, purpose: Purpose::LookUp, ..sent };
-            if sent.strictness.allows(Leniency::RegistryLookup) {
-                sent.find_merged_or_sent(state, &subject, with_deleted)
-            } else {
-                sent.find_sent_or_completed(state, &subject, with_deleted)
-            }
+        let find = |sent: SchemaRequest| {
+            let rules = rules.unwrap_or(sent.rules);
+            let sent = SchemaRequest { id: None, version: None, purpose: Purpose::LookUp, rules, ..sent };
+            sent.find_keeping_ids(state, &subject, |sent| match sent.rules {
+                Rules::Semantic => sent.find_merged_or_sent(state, &subject, with_deleted),
+                Rules::Confluent => sent.find_sent_or_completed(state, &subject, with_deleted),
+            })
         };
         let error = match SchemaRequest::of(state, request, &subject, true).and_then(find) {
             Ok(Lookup::Found(version, stored)) => return version_json(state, request, &subject, version, stored),
@@ -389,24 +448,28 @@ fn look_up_in_contexts(state: &State, request: &Request, subject: &str) -> Resul
 pub(crate) fn register(state: &State, request: &Request, subject: &str) -> Result<Decision> {
     let is_import = state.mode(Some(subject)) == IMPORT;
     // Look up before checking the mode, because serializers register at every startup, even in a read-only registry.
-    let mut submitted = match SchemaRequest::of(state, request, subject, is_import)?.find_registered(state, subject)? {
+    let sent = SchemaRequest::of(state, request, subject, is_import)?;
+    let mut own =
+        Content { metadata: sent.content.metadata.clone(), rules: sent.content.rules.clone(), ..Content::default() };
+    let mut submitted = match sent.find_keeping_ids(state, subject, |sent| sent.find_registered(state, subject))? {
         Lookup::Found(version, stored) => {
             return version_json(state, request, subject, version, stored).map(Decision::response);
         }
         Lookup::Missing(submitted) => *submitted,
     };
     state.check_writable(Some(subject))?;
-    submitted.content.canonicalize_contract()?;
+    // The search may have added what the latest version has, which is checked with other advice.
+    own.canonicalize_contract()?;
     let rejected = |why: String| Err(Code::NotPermitted.says(why));
     match (is_import, submitted.id) {
         (true, None) => return rejected(format!("Subject {subject} is in import mode, where a schema needs its id")),
         (false, Some(id)) => {
             return rejected(format!("Subject {subject} is not in import mode, so the id {id} cannot be chosen"));
         }
-        (true, Some(_)) => {}
+        (true, Some(_)) => submitted.content.canonicalize_contract()?,
         (false, None) => {
-            submitted.check_text(state, request, subject)?;
-            submitted.content.check_rules()?;
+            submitted.check_text(state, subject)?;
+            own.check_rules()?;
             submitted.inherit(state, subject);
             submitted.content.canonicalize_contract().map_err(|why| {
                 let advice = "The new version would inherit that from the latest version: send its own";
@@ -422,7 +485,8 @@ pub(crate) fn register(state: &State, request: &Request, subject: &str) -> Resul
     check_size(&submitted.content)?;
     let id = assign_id(state, &submitted)?;
     let context = new_context(state, &submitted.content.context)?;
-    let stored = Stored { id, content: Arc::new(submitted.content), is_deleted: false };
+    let is_exact = submitted.rules == Rules::Confluent;
+    let stored = Stored { id, content: Arc::new(submitted.content), is_deleted: false, is_exact };
     let response = version_json(state, request, subject, version, &stored)?;
     let record = |version, stored| Record::Schema { subject: subject.to_owned(), version, stored };
     let replaced = state.versions(subject, true).filter(|(older, it)| {
@@ -461,7 +525,8 @@ pub(crate) fn seed(state: &State, request: &Request, subject: &str) -> Result<De
     if is_set("dryRun") {
         return Err(Code::SchemaNotFound.says("Schema not found"));
     }
-    let stored = Some(Stored { id, content: Arc::new(submitted.content), is_deleted: is_set("deleted") });
+    let stored =
+        Some(Stored { id, content: Arc::new(submitted.content), is_deleted: is_set("deleted"), is_exact: false });
     let record = Record::Schema { subject: subject.to_owned(), version, stored };
     Ok(Decision { records: context.into_iter().chain([record]).collect(), reply: response.into() })
 }

@@ -4,6 +4,7 @@ use crate::call::{BODY_BYTES_MAX, Call};
 use crate::errors::{Code, Result};
 use crate::names::{self, DEFAULT};
 use crate::parameters::{Parameters, decoded};
+use crate::settings::LEVEL;
 use bytes::Bytes;
 use ottla_base::json::values_in;
 use ottla_metadata::acl::{Operation, Resource};
@@ -14,8 +15,8 @@ use serde_json::{Map, Value};
 const BODY_VALUES_MAX: usize = 50_000;
 /// The method of [`Route::Seed`]. HTTP allows no parentheses in a method, so this route is not part of the REST API.
 pub const SEED_METHOD: &str = "(SEED)";
-/// A field in the body of a seed's request. If it is `true`, the schema is normalized as in strict mode, but checked by
-/// the default rules. Clients in both modes find that text.
+/// The field that every request of a seed has in its body. If it is `true`, the schema is normalized as Confluent's
+/// registry does it.
 pub const NORMALIZE_FIELD: &str = "normalizeSeed";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -137,6 +138,12 @@ impl Request {
     /// Returns the context, as `.team`, that the request creates unless it exists.
     pub fn context_to_create(&self) -> Option<&str> {
         (matches!(self.route, Route::Register(_)) && self.context() != DEFAULT).then(|| names::shown(self.context()))
+    }
+
+    /// Whether the request tries to set the level by `compatibilityLevel` alone, which has no effect.
+    pub fn has_ignored_level(&self) -> bool {
+        matches!(self.route, Route::SetConfig(_))
+            && self.body().is_ok_and(|body| body.contains_key(LEVEL) && !body.contains_key("compatibility"))
     }
 
     /// Whether the request asks for nothing but the schema of an id or a GUID, which never changes.

@@ -358,6 +358,52 @@ fn a_deleted_id_is_not_taken_from_another_context() {
     assert_eq!(read(&without_contexts, "pay"), 1);
 }
 
+/// `format-7.tsv` has the keys and values that the release e119305c wrote for a hand-written `.proto` file, and for an
+/// Avro schema with the namespace `my-shop`.
+#[test]
+fn the_producers_of_an_earlier_release_keep_their_ids_and_can_add_versions() {
+    // What Confluent's serializer for Python sends for that file.
+    const DESCRIPTOR: &str = "CgtvcmRlci5wcm90bxIEc2hvcCITCgRJdGVtEgsKA3NrdRgBIAEoCSIiCgVPcmRlchIZCgVpdGVtcxgBIAMoCzIKLnNob3AuSXRlbWIGcHJvdG8z";
+    let records = include_str!("tests/format-7.tsv").lines().map(|line| line.split_once('\t').unwrap());
+    let log = (0..).zip(records.map(|(key, value)| (key.into(), Some(value.into())))).collect();
+    let shard = load(&log, 2);
+    let post = |target: &str, kind: &str, schema: &str| {
+        let body = json!({ "schemaType": kind, "schema": schema }).to_string().into();
+        let call = Call { method: "POST".to_owned(), target: format!("/subjects/{target}"), body };
+        let decision = shard.state().decide(&Request::of(&call).unwrap());
+        let response = decision.reply.json();
+        (response.get("error_code").unwrap_or(&response["id"]).as_i64().unwrap(), decision.records.len())
+    };
+    for target in ["orders-value", "orders-value?normalize=true", "orders-value/versions"] {
+        assert_eq!(post(target, "PROTOBUF", DESCRIPTOR), (1, 0), "{target}");
+    }
+    let fields = json!([{ "name": "cents", "type": "long" }]);
+    let payment = json!({ "type": "record", "name": "Payment", "namespace": "my-shop", "fields": fields }).to_string();
+    assert_eq!(post("payments-value/versions", "AVRO", &payment), (3, 1));
+    assert_eq!(post("refunds-value/versions", "AVRO", &payment), (42201, 0));
+}
+
+#[test]
+fn a_version_stays_exact_through_a_soft_deletion_and_a_restart() {
+    let record = |default: f64| {
+        let fields = json!([{ "name": "a", "type": "double", "default": default }]);
+        json!({ "type": "record", "name": "R", "fields": fields }).to_string()
+    };
+    let post = |target: &str, schema: String| {
+        let body = json!({ "schema": schema }).to_string().into();
+        Request::of(&Call { method: "POST".to_owned(), target: target.to_owned(), body }).unwrap()
+    };
+    let mut log = Log::new();
+    for request in [post("/subjects/s/versions", record(1.0)), request("DELETE", "/subjects/s/versions/1".into(), None)]
+    {
+        // Each record replaces the one before, as after a compaction.
+        let records = load(&log, 1).state().decide(&request).records;
+        log.insert(0, records[0].encode().unwrap());
+        let look_up = post("/subjects/s?deleted=true", record(1.0).replace("1.0", "1"));
+        assert_eq!(load(&log, 1).state().decide(&look_up).reply.json()["error_code"], 40403);
+    }
+}
+
 #[test]
 fn a_soft_deleted_reference_is_not_taken_from_another_context() {
     let references = json!([{ "name": "F", "subject": "common", "version": 1 }]);

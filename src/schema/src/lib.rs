@@ -33,7 +33,7 @@ pub(crate) const DEPTH_MAX: usize = 100;
 pub(crate) const DECODED_BYTES_MAX: usize = 16 << 20;
 const DIFFERENCES_MAX: usize = 100;
 /// Ends the text of a difference that only Confluent's rules find.
-const HARMLESS: &str = ". The change is harmless, but Confluent's registry rejects it (--strict)";
+const HARMLESS: &str = ". The change is harmless, but Confluent's registry rejects it";
 
 /// A schema that another one refers to, directly or through others.
 #[derive(Clone, Copy, Debug)]

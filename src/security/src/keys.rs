@@ -59,7 +59,7 @@ impl Keys {
         Keys { replays: replays.clone(), ..self }
     }
 
-    /// Sets the strictness of listeners that are built from these settings.
+    /// Sets the Kafka release whose login rules apply to listeners that are built from these settings.
     pub fn with_strictness(self, strictness: Strictness) -> Keys {
         Keys { strictness, ..self }
     }

@@ -28,6 +28,16 @@ fn nothing_but_one_api_versions_is_served_before_the_login() {
 }
 
 #[test]
+fn a_malformed_sasl_extension_is_rejected() {
+    const SASL_AUTHENTICATION_FAILED: i16 = 58;
+    let broker = Broker::with(SETTINGS);
+    for (name, expected) in [("traceId", 0), ("trace_id", SASL_AUTHENTICATION_FAILED)] {
+        let options = format!("unsecuredLoginStringClaim_sub=alice unsecuredLoginExtension_{name}=x");
+        assert_eq!(log_in(&mut broker.connect(), "OAUTHBEARER", &options).error_code, expected);
+    }
+}
+
+#[test]
 fn a_request_in_the_middle_of_a_login_gets_an_error_and_ends_it() {
     with_guarded(&[], |broker, _| {
         let requests: [fn(&mut Client) -> i16; 5] = [

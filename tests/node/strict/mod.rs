@@ -3,6 +3,4 @@
 mod first_use;
 mod input;
 mod order;
-mod share_leader_hint;
-mod share_quota;
 mod topic_rules;

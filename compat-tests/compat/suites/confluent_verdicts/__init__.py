@@ -1,8 +1,7 @@
-"""Compares the verdicts of `--strict` with those that Confluent Schema Registry records for its own tests.
+"""Compares the registry's verdicts with those that Confluent Schema Registry records for its own tests.
 
 Each example has an old and a new JSON Schema or Protobuf schema, and says whether the change is compatible. The suite
-reads them from a checkout, because their license does not allow copying them. Any disagreement fails it. The default
-mode's agreement is printed for comparison.
+reads them from a checkout, because their license does not allow copying them. Any disagreement fails it.
 """
 
 import os
@@ -24,4 +23,4 @@ def options(parser: ArgumentParser) -> None:
     )
 
 
-COMMAND = Suite("the schema registry under --strict gives Confluent's recorded verdicts", options)
+COMMAND = Suite("the schema registry gives Confluent's recorded verdicts", options)

@@ -23,12 +23,12 @@ def accepts(registry, subject, example):
     return is_compatible
 
 
-def disagreements(case, title, found, *options):
-    registry = case.enter(RegistryNodes(case)).node("--ephemeral", *options).registry
+def disagreements(case, title, found):
+    registry = case.enter(RegistryNodes(case)).node("--ephemeral").registry
     wrong = [it for index, it in enumerate(found) if accepts(registry, f"s{index}", it) != it.is_compatible]
     accepted = sum(not it.is_compatible for it in wrong)
     print(
-        f"{title}, {' '.join(options) or 'by default'}: {len(found) - len(wrong)} of {len(found)} verdicts agree; "
+        f"{title}: {len(found) - len(wrong)} of {len(found)} verdicts agree; "
         f"only Ottla accepts {accepted}, and only Ottla rejects {len(wrong) - accepted}"
     )
     return [it.name for it in wrong]
@@ -37,8 +37,7 @@ def disagreements(case, title, found, *options):
 def compare(case, title, read):
     found = read(examples.checkout(case.run.options.confluent_source))
     assert len(found) > 40, f"only {len(found)} examples were found"
-    disagreements(case, title, found)
-    wrong = disagreements(case, title, found, "--strict")
+    wrong = disagreements(case, title, found)
     assert not wrong, "\n".join(wrong)
 
 

@@ -64,6 +64,6 @@ def test_the_other_calls(stage):
         raise AssertionError("a read-only subject was deleted")
     client.delete_mode("orders")
     same(client.delete_version("orders", 1), 1)
-    same(client.get_versions("orders", deleted_only=True), [1])
+    same(client.get_versions("orders", deleted=True), [1])
     same(client.delete_version("orders", 1, permanent=True), 1)
     same(client.delete_subject("shop/customers"), [1])

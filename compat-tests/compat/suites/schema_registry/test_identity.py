@@ -43,8 +43,10 @@ def test_an_id_has_the_message_indexes_of_the_client_that_gets_it(stage: Registr
     python = {"schemaType": "PROTOBUF", "schema": registry.get("/schemas/ids/1?format=serialized")["schema"]}
     for body in (java, python, account(FIELD, EVENTS, ENTRY)):
         registry.refuses(40403, "POST /subjects/s", body)
-    same([registry.register("s", body) for body in (python, java)], [2, 2])
-    same(counted_by_java(registry, 2), ["LabelsEntry", "Deposit", "Withdrawal"])
+    # Only the descriptor has JSON names, so these are different schemas too.
+    same([registry.register("s", body) for body in (python, java)], [2, 3])
+    for schema_id in (2, 3):
+        same(counted_by_java(registry, schema_id), ["LabelsEntry", "Deposit", "Withdrawal"])
     # Java's message indexes skip map entries if the client requests normalization, but include them if only the
     # subject's configuration enables it.
     same(counted_by_java(registry, registry.register("s", java, "?normalize=true")), ["Deposit", "Withdrawal"])

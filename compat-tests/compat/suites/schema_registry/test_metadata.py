@@ -2,7 +2,9 @@
 
 from compat.harness import same
 
+from . import records
 from .stage import Body, avro, has, json_schema, proto
+from .test_identity import inherited
 
 
 def reserving(names: str) -> Body:
@@ -33,19 +35,21 @@ def test_a_registered_schema_gets_new_defaults_once(stage):
     registry.call("PUT /config", {"defaultMetadata": {"properties": {"owner": "shop"}}})
     has(registry.call("POST /subjects/s", avro()), version=1)
     registry.call("PUT /mode", {"mode": "READONLY"})
-    same(registry.register("s", avro()), 1)
+    registry.refuses(42205, "POST /subjects/s/versions", avro(), "read-only")
     registry.call("PUT /mode", {"mode": "READWRITE"})
     same([registry.register("s", avro()) for _ in range(2)], [2, 2])
     has(registry.get("/schemas/ids/1"), metadata=None)
 
 
-def test_a_version_with_the_defaults_is_found_in_another_layout(stage):
-    registry = stage.registry()
+def test_a_stored_version_with_the_defaults_is_found_in_another_layout(stage):
     first = {"schema": '{"type":"string","a":1,"b":2}'}
-    registry.register("s", first)
+    stored = [
+        first,
+        {"schema": '{"type":"string","b":2,"a":1}', "metadata": {"properties": {"owner": "shop"}}},
+        {"schema": '"string"', "metadata": {"properties": {"owner": "billing"}}},
+    ]
+    registry = inherited(stage, *(records.schema_record("s", at, at, body) for at, body in enumerate(stored, 1)))
     registry.call("PUT /config", {"defaultMetadata": {"properties": {"owner": "shop"}}})
-    same(registry.register("s", {"schema": '{"type":"string","b":2,"a":1}'}), 2)
-    same(registry.register("s", {"schema": '"string"', "metadata": {"properties": {"owner": "billing"}}}), 3)
     same(registry.register("s", first), 2)
 
 

@@ -75,12 +75,22 @@ def test_a_port_of_its_own_can_be_strict(stage):
     address = f"127.0.0.1:{broker.words[1]}"
     stage.process("schema-registry", "--bootstrap-server", address, "--listen", str(port), "--strict").start()
     registry = Registry(f"http://127.0.0.1:{port}")
-    registry.refuses(42201, "POST /subjects/s/versions", {"schema": '{"type":"fixed","name":"my-shop.Id","size":1}'})
-    same(registry.register("s", avro(a="int")), 1)
+    registry.level("FULL")
+    registry.call("PUT /config/s", {"normalize": True})
+    has(registry.get("/config/s"), compatibilityLevel="BACKWARD")
 
 
-def test_strict_mode_compares_schemas_as_confluent_does(stage):
-    lenient, strict = stage.registry(), stage.node("--ephemeral", "--strict").registry
+def test_an_ignored_level_is_logged_once(stage):
+    node = stage.node("--ephemeral")
+    for _ in range(2):
+        same(node.registry.call("PUT /config", {"compatibilityLevel": "NONE"}), {})
+    has(node.registry.get("/config"), compatibilityLevel="BACKWARD")
+    until("the warning", lambda: "Name the field compatibility instead" in node.log())
+    same(node.log().count("Name the field compatibility instead"), 1)
+
+
+def test_schemas_are_compared_as_confluent_does(stage):
+    registry = stage.registry()
     harmless = [
         (json_schema({"const": "a"}), json_schema({"enum": ["a", "b"]})),
         (
@@ -89,12 +99,8 @@ def test_strict_mode_compares_schemas_as_confluent_does(stage):
         ),
     ]
     for subject, (old, new) in zip("ab", harmless, strict=True):
-        for registry in (lenient, strict):
-            registry.register(subject, old)
-            verdict = registry.call(f"POST /compatibility/subjects/{subject}/versions", new)["is_compatible"]
-            same(verdict, registry is lenient)
-        lenient.register(subject, new)
-        strict.refuses(40901, f"POST /subjects/{subject}/versions", new, "harmless", "Confluent")
+        registry.register(subject, old)
+        has(registry.call(f"POST /compatibility/subjects/{subject}/versions", new), is_compatible=False)
+        registry.refuses(40901, f"POST /subjects/{subject}/versions", new, "harmless", "Confluent")
     draft_4_bound = json_schema({"minimum": 0, "exclusiveMinimum": True})
-    lenient.register("c", draft_4_bound)
-    strict.refuses(42201, "POST /subjects/c/versions", draft_4_bound, "draft 4", "--strict")
+    registry.refuses(42201, "POST /subjects/c/versions", draft_4_bound, "draft 4")

@@ -151,7 +151,7 @@ def test_a_schema_is_looked_up(stage):
     has(registry.call("POST /subjects/orders-value?deleted=True", FIRST), version=1, id=1)
 
 
-def test_protobuf_is_one_schema_as_text_and_as_a_descriptor(stage):
+def test_protobuf_is_read_and_registered_as_text_and_as_a_descriptor(stage):
     from google.protobuf.descriptor_pb2 import FileDescriptorProto
 
     registry = stage.registry()
@@ -165,8 +165,8 @@ def test_protobuf_is_one_schema_as_text_and_as_a_descriptor(stage):
     same(registry.text("/schemas/ids/1/schema?format=serialized"), answer["schema"])
     has(registry.call("POST /subjects/zoo?format=serialized", text), schema=answer["schema"])
     descriptor = {"schemaType": "PROTOBUF", "schema": answer["schema"]}
-    has(registry.call("POST /subjects/zoo", descriptor), id=1, version=1)
-    same(registry.register("zoo", descriptor), 1)
+    registry.refuses(40403, "POST /subjects/zoo", descriptor, "Version 1 is the same schema", "normalize=true")
+    same(registry.register("zoo", descriptor), 2)
     printed = registry.text(f"/schemas/ids/{registry.register('other', descriptor)}/schema")
     assert 0 < printed.index("message Zebra") < printed.index("message Ant"), printed
 

@@ -45,18 +45,16 @@ def run(case: Case) -> None:
     with contextlib.ExitStack() as stack:
         stages = [
             TieredCluster(case, stack.enter_context(AivenDirectory()), [kind], settings)
-            for kind in (KAFKA, case.target, case.target)
+            for kind in (KAFKA, case.target)
         ]
-        stages[-1].nodes[0].strict = True
         for stage in stages:
             stack.enter_context(stage)
         runners = [Runner(stage.wire, stage.nodes[0], corpus) for stage in stages]
         nodes.together(*(runner.run for runner in runners))
-        for runner in runners[1:]:
-            compare(case, runners[0], runner)
+        compare(case, *runners)
         jvm = stack.enter_context(tools.ToolJvm())
         for time in TIMES:
-            kafkas, ours = (get_offsets(jvm, stage, time) for stage in stages[:2])
+            kafkas, ours = (get_offsets(jvm, stage, time) for stage in stages)
             case.check(
                 f"kafka-get-offsets --time {time}", kafkas == ours and ours.out.startswith("long:0:"), (kafkas, ours)
             )
@@ -65,15 +63,14 @@ def run(case: Case) -> None:
 
 
 def compare(case: Case, kafka: Runner, ours: Runner) -> None:
-    rules, differences = replies.Rules.load(), replies.Differences(DATA / "differences.toml", ours.node.strict)
-    mode = "strict: " if ours.node.strict else ""
+    rules, differences = replies.Rules.load(), replies.Differences(DATA / "differences.toml")
     for expected, reply in zip(kafka.replies, ours.replies, strict=True):
         found = replies.differing(rules.normal(expected, kafka.node), rules.normal(reply, ours.node))
         odd = [each for each in found if not differences.declared(ours.corpus.name, reply, each)]
         shown = "".join(f"\n    {path}: kafka {a!r}, other {b!r}"[:600] for path, a, b in odd)
-        case.check(mode + reply.name, not odd, shown)
+        case.check(reply.name, not odd, shown)
     for entry in differences.entries if case.target != KAFKA else []:
-        name = f"{mode}difference {entry['case']} {entry['path']} is needed"
+        name = f"difference {entry['case']} {entry['path']} is needed"
         case.check(name, entry["used"], "there is none: remove it")
 
 

@@ -1,9 +1,9 @@
-//! Confluent's rules for `latest`, for the order of references, and for the lookups and settings of `--strict`.
+//! Confluent's rules for `latest`, for the order of references, for lookups, and for the settings of `--strict`.
 
+use crate::admission;
 use crate::call::Call;
 use crate::machine::{Registry, RegistryConfig};
 use crate::request::NORMALIZE_FIELD;
-use crate::strict;
 use ottla_config::strict::Strictness;
 use serde_json::{Value, json};
 
@@ -24,7 +24,10 @@ impl Client {
     fn call(&mut self, line: &str, body: &Value) -> Value {
         let (method, target) = line.split_once(' ').unwrap();
         let mut call = Call { method: method.to_owned(), target: target.to_owned(), body: body.to_string().into() };
-        strict::mark(&mut call.target, if self.is_strict { Strictness::strict(None) } else { Strictness::default() });
+        admission::mark(
+            &mut call.target,
+            if self.is_strict { Strictness::strict(None) } else { Strictness::default() },
+        );
         self.registry.rehearse(&call).json()
     }
 
@@ -50,6 +53,11 @@ fn avro(text: &str) -> Value {
     schema("AVRO", text)
 }
 
+/// Returns the request as a seed sends it.
+fn seeded(body: &Value) -> Value {
+    with(body.clone(), NORMALIZE_FIELD, json!(false))
+}
+
 fn with(mut body: Value, field: &str, value: Value) -> Value {
     body[field] = value;
     body
@@ -58,8 +66,8 @@ fn with(mut body: Value, field: &str, value: Value) -> Value {
 #[test]
 fn latest_is_never_a_deleted_version() {
     let none = &Value::Null;
-    for (is_strict, latest) in [(DEFAULT, "latest"), (DEFAULT, "-1"), (STRICT, "latest"), (STRICT, "-1")] {
-        let mut client = Client::new(is_strict);
+    for latest in ["latest", "-1"] {
+        let mut client = Client::new(DEFAULT);
         let path = format!("/subjects/s/versions/{latest}");
         client.must("POST /subjects/s/versions", &avro(r#""int""#));
         client.must("POST /subjects/s/versions", &avro(r#""long""#));
@@ -103,14 +111,14 @@ fn referrer(client: &mut Client, kind: &str) -> Value {
 
 #[test]
 fn normalization_sorts_references_by_subject_and_finds_both_orders() {
-    for (kind, is_strict) in ["AVRO", "JSON", "PROTOBUF"].into_iter().flat_map(|it| [(it, DEFAULT), (it, STRICT)]) {
-        let mut client = Client::new(is_strict);
+    for kind in ["AVRO", "JSON", "PROTOBUF"] {
+        let mut client = Client::new(DEFAULT);
         let by_name = referrer(&mut client, kind);
         let [a, b] = [0, 1].map(|at| by_name["references"][at].clone());
         let by_subject = with(by_name.clone(), "references", json!([b, a]));
         let repeated = with(by_name.clone(), "references", json!([a, b, a]));
         // Without normalization, these store what an earlier release and Confluent's registry store with it.
-        let earlier = client.must("POST /subjects/earlier/versions", &by_name)["id"].take();
+        let earlier = client.must("POST /subjects/earlier/versions", &seeded(&by_name))["id"].take();
         let migrated = client.must("POST /subjects/migrated/versions", &by_subject)["id"].take();
         assert_ne!(earlier, migrated);
         for (subject, id) in [("earlier", &earlier), ("migrated", &migrated), ("new", &migrated)] {
@@ -158,7 +166,7 @@ fn the_reported_level_is_the_applied_one() {
 }
 
 #[test]
-fn strict_mode_finds_another_spelling_only_if_both_sides_normalize() {
+fn another_spelling_is_found_only_if_both_sides_normalize() {
     let proto = |field: &str| schema("PROTOBUF", &format!("syntax = 'proto3'; package p; message A {{ {field} }}"));
     let record = |default: &str| {
         avro(&format!(
@@ -173,7 +181,7 @@ fn strict_mode_finds_another_spelling_only_if_both_sides_normalize() {
         (proto(entry), proto("map<int32, int32> m = 1;")),
         (record("1"), record("1.0")),
     ] {
-        let mut client = Client::new(STRICT);
+        let mut client = Client::new(DEFAULT);
         client.must("POST /subjects/plain/versions", &registered);
         client.must("POST /subjects/normal/versions?normalize=true", &registered);
         assert_eq!(client.version("POST /subjects/plain", &registered), 1, "{registered}");
@@ -186,16 +194,14 @@ fn strict_mode_finds_another_spelling_only_if_both_sides_normalize() {
             "{missed}"
         );
 
-        client.is_strict = DEFAULT;
-        assert_eq!(client.version("POST /subjects/plain/versions", &sent), 1, "{sent}");
-        client.is_strict = STRICT;
+        assert_eq!(client.version("POST /subjects/plain/versions", &seeded(&sent)), 1, "{sent}");
         assert_eq!(client.version("POST /subjects/plain/versions", &sent), 2, "{sent}");
     }
 }
 
 #[test]
-fn strict_mode_finds_a_descriptor_but_not_its_source_text() {
-    let mut client = Client::new(STRICT);
+fn a_descriptor_does_not_find_its_source_text() {
+    let mut client = Client::new(DEFAULT);
     let text = schema("PROTOBUF", "syntax = 'proto3'; message A { map<string, string> labels = 1; }");
     client.must("POST /subjects/s/versions", &text);
     let descriptor = client.must("GET /schemas/ids/1?format=serialized", &Value::Null);
@@ -205,18 +211,11 @@ fn strict_mode_finds_a_descriptor_but_not_its_source_text() {
 }
 
 #[test]
-fn strict_mode_finds_what_confluent_takes_for_the_same_schema() {
-    let seeded = schema("PROTOBUF", "message A { reserved 1, 2; }");
-    let fixed =
-        [r#"{"type":"fixed","name":"F","size":1,"a":1,"b":2}"#, r#"{"b":2,"a":1,"size":1,"name":"F","type":"fixed"}"#];
-    for (stored, sent) in [(seeded.clone(), seeded), (avro(fixed[0]), avro(fixed[1]))] {
-        let mut client = Client::new(DEFAULT);
-        client.must("POST /subjects/s/versions", &stored);
-        client.is_strict = STRICT;
-        assert_eq!(client.version("POST /subjects/s", &sent), 1, "{sent}");
-    }
+fn what_confluent_takes_for_the_same_schema_is_found() {
+    let mut client = Client::new(DEFAULT);
+    client.must("POST /subjects/f/versions", &avro(r#"{"type":"fixed","name":"F","size":1,"a":1,"b":2}"#));
+    assert_eq!(client.version("POST /subjects/f", &avro(r#"{"b":2,"a":1,"size":1,"name":"F","type":"fixed"}"#)), 1);
 
-    let mut client = Client::new(STRICT);
     let referrer = referrer(&mut client, "PROTOBUF");
     client.must("POST /subjects/s/versions", &referrer);
     assert_eq!(client.version("POST /subjects/s", &with(referrer, "references", json!([]))), 1);
@@ -245,77 +244,70 @@ fn proto(text: &str) -> Value {
 /// Returns a descriptor with default JSON names.
 fn descriptor(text: &str) -> Value {
     let mut client = Client::new(DEFAULT);
-    client.must("POST /subjects/s/versions", &proto(text));
+    client.must("POST /subjects/s/versions", &seeded(&proto(text)));
     proto(client.must("GET /schemas/ids/1?format=serialized", &Value::Null)["schema"].as_str().unwrap())
 }
 
 #[test]
-fn a_strict_registration_is_found_in_both_modes_and_in_a_copy() {
+fn a_registration_is_found_by_clients_and_seeds_and_in_a_copy() {
     let enums = UNSORTED_ENUMS.into_iter().flat_map(|text| [(proto(text), true), (descriptor(text), true)]);
     for (body, normalize) in enums.chain([(proto(GROUPS), false), (proto(GROUPS), true)]) {
-        let mut source = Client::new(STRICT);
+        let mut source = Client::new(DEFAULT);
         let stored = source.must(&format!("POST /subjects/s/versions?normalize={normalize}"), &body);
         let mut copy = Client::new(DEFAULT);
         copy.must("(SEED) /subjects/s/versions", &stored);
         for (name, client) in [("source", &mut source), ("copy", &mut copy)] {
-            for (is_strict, route) in [(STRICT, ""), (STRICT, "/versions"), (DEFAULT, ""), (DEFAULT, "/versions")] {
-                client.is_strict = is_strict;
+            for route in ["", "/versions"] {
                 let line = format!("POST /subjects/s{route}?normalize={normalize}");
-                assert_eq!(client.version(&line, &body), 1, "{name} {is_strict} {line} {body}");
+                assert_eq!([&body, &seeded(&body)].map(|it| client.version(&line, it)), [1, 1], "{name} {line} {body}");
             }
         }
     }
 }
 
 #[test]
-fn a_descriptor_finds_the_version_without_its_options_unless_it_can_register_them() {
-    let with_option = proto(WITH_OPTION);
-    for (is_strict, first) in [(STRICT, with_option.clone()), (DEFAULT, proto(WITHOUT_OPTION))] {
-        let mut client = Client::new(is_strict);
-        client.must("POST /subjects/s/versions", &first);
-        client.is_strict = DEFAULT;
-        assert_eq!(client.version("POST /subjects/s", &with_option), 1);
-        for (mode, version) in [("READONLY", 1), ("READWRITE", 2)] {
-            client.must("PUT /mode/s", &json!({ "mode": mode }));
-            assert_eq!(client.version("POST /subjects/s/versions", &with_option), version, "{mode}");
-        }
+fn a_descriptor_finds_a_seeded_version_without_its_options() {
+    let mut client = Client::new(DEFAULT);
+    client.must("POST /subjects/s/versions", &seeded(&proto(WITHOUT_OPTION)));
+    assert_eq!(client.version("POST /subjects/s", &proto(WITH_OPTION)), 1);
+    for (mode, version) in [("READONLY", 1), ("READWRITE", 2)] {
+        client.must("PUT /mode/s", &json!({ "mode": mode }));
+        assert_eq!(client.version("POST /subjects/s/versions", &seeded(&proto(WITH_OPTION))), version, "{mode}");
     }
 }
 
 #[test]
-fn by_default_another_first_constant_is_another_version() {
+fn in_a_seed_another_first_constant_is_another_version() {
     let mut client = Client::new(DEFAULT);
     for (version, constants) in [(1, "LOW = 1; HIGH = 2;"), (2, "HIGH = 2; LOW = 1;")] {
         let body = proto(&format!("enum E {{ {constants} }} message A {{ optional E e = 1; }}"));
-        assert_eq!(client.version("POST /subjects/s/versions?normalize=true", &body), version);
+        assert_eq!(client.version("POST /subjects/s/versions?normalize=true", &seeded(&body)), version);
     }
 }
 
 #[test]
-fn strict_mode_does_not_find_what_only_the_default_mode_normalizes_alike() {
-    let mut client = Client::new(STRICT);
+fn what_only_ottla_normalizes_alike_is_not_found() {
+    let mut client = Client::new(DEFAULT);
     let body = proto("syntax = 'proto3'; enum E { Z = 0; N = -1; } message A { .E e = 1; }");
     client.must("POST /subjects/s/versions", &body);
     assert_eq!(client.version("POST /subjects/s?normalize=true", &body), 40403);
 }
 
 #[test]
-fn a_normalized_seed_is_found_by_normalizing_clients_in_both_modes() {
+fn a_normalized_seed_is_found_by_normalizing_clients() {
     let plain = "syntax = 'proto3'; package shop; message Order { Item item = 1; } message Item {}";
     for text in UNSORTED_ENUMS.into_iter().chain([plain]) {
-        let seeded = with(proto(text), NORMALIZE_FIELD, json!(true));
+        let normalized = with(proto(text), NORMALIZE_FIELD, json!(true));
         let mut client = Client::new(DEFAULT);
-        client.must("(SEED) /subjects/imported/versions", &with(seeded.clone(), "id", json!(7)));
-        client.must("POST /subjects/earlier/versions", &proto(text));
+        client.must("(SEED) /subjects/imported/versions", &with(normalized.clone(), "id", json!(7)));
+        client.must("POST /subjects/earlier/versions", &seeded(&proto(text)));
         for (subject, version) in [("imported", 1), ("new", 1), ("earlier", 2)] {
-            client.is_strict = DEFAULT;
-            assert_eq!(client.version(&format!("POST /subjects/{subject}/versions"), &seeded), version, "{text}");
-            for (is_strict, route) in [(STRICT, ""), (STRICT, "/versions"), (DEFAULT, ""), (DEFAULT, "/versions")] {
-                client.is_strict = is_strict;
+            assert_eq!(client.version(&format!("POST /subjects/{subject}/versions"), &normalized), version, "{text}");
+            for route in ["", "/versions"] {
                 let line = format!("POST /subjects/{subject}{route}?normalize=true");
                 let found = client.version(&line, &proto(&text.replace("Item item", ".shop.Item item")));
-                // The default mode may prefer the earlier version, which is the same schema.
-                assert!(found == version || found == 1 && !is_strict, "{found} {is_strict} {line} {text}");
+                // The earlier version is the same schema.
+                assert!(found == version || found == 1, "{found} {line} {text}");
             }
         }
     }
@@ -327,24 +319,56 @@ fn a_normalized_seed_is_found_by_normalizing_clients_in_both_modes() {
 }
 
 #[test]
-fn a_normalized_json_lookup_finds_an_unsorted_version_only_by_default() {
-    for (is_strict, expected) in [(DEFAULT, 1), (STRICT, 40403)] {
-        let mut client = Client::new(is_strict);
-        let body = schema("JSON", r#"{"type": "string", "title": "a"}"#);
-        client.must("POST /subjects/s/versions", &body);
+fn a_normalized_json_lookup_finds_an_unsorted_version_only_if_it_was_seeded() {
+    let body = schema("JSON", r#"{"type": "string", "title": "a"}"#);
+    for (registered, expected) in [(&seeded(&body), 1), (&body, 40403)] {
+        let mut client = Client::new(DEFAULT);
+        client.must("POST /subjects/s/versions", registered);
         assert_eq!(client.version("POST /subjects/s", &body), 1);
         assert_eq!(client.version("POST /subjects/s?normalize=true", &body), expected);
     }
 }
 
 #[test]
-fn strict_mode_completes_missing_metadata_only_from_the_latest_version() {
+fn a_seeded_proto_file_is_found_by_a_serializer_until_an_exact_version_replaces_it() {
+    let text = "syntax = 'proto3'; package shop; message Item {} message Order { repeated Item items = 1; }";
+    let (file, sent) = (proto(text), descriptor(text));
+    let mut client = Client::new(DEFAULT);
+    client.must("POST /subjects/s/versions", &seeded(&file));
+    client.must("POST /subjects/s/versions", &proto(&format!("{text} message Other {{}}")));
+    assert_eq!(["", "/versions"].map(|route| client.version(&format!("POST /subjects/s{route}"), &sent)), [1, 1]);
+    assert_eq!(client.version("POST /subjects/s", &descriptor(&format!("{text} message Other {{}}"))), 40403);
+
+    client.must("PUT /config", &json!({ "compatibility": "NONE" }));
+    assert_eq!(client.version("POST /subjects/s/versions", &with(sent.clone(), "version", json!(-1))), 3);
+    assert_eq!(client.version("POST /subjects/s", &sent), 3);
+}
+
+#[test]
+fn only_a_subject_that_has_an_invalid_schema_gets_more_of_them() {
+    let record = |kind| {
+        let fields = json!([{ "name": "a", "type": kind }]);
+        avro(&json!({ "type": "record", "name": "my-shop.Order", "fields": fields }).to_string())
+    };
+    let draft_4 =
+        |title| schema("JSON", &json!({ "title": title, "minimum": 0, "exclusiveMinimum": true }).to_string());
+    for [first, second] in [["int", "long"].map(record), ["a", "b"].map(draft_4)] {
+        let mut client = Client::new(DEFAULT);
+        client.must("POST /subjects/s/versions", &seeded(&first));
+        assert_eq!(client.version("POST /subjects/s/versions", &second), 2, "{second}");
+        assert_eq!(client.version("POST /subjects/t/versions", &second), 42201, "{second}");
+    }
+}
+
+#[test]
+fn missing_metadata_is_completed_only_from_the_latest_version_unless_it_was_seeded() {
     let owned = |text, properties: Value| with(avro(text), "metadata", json!({ "properties": properties }));
     let (int, long) = (r#""int""#, r#""long""#);
-    for (is_strict, looked_up, registered) in [(DEFAULT, 1, 1), (STRICT, 40403, 3)] {
-        let mut client = Client::new(is_strict);
+    let ann = owned(int, json!({ "owner": "ann" }));
+    for (first, looked_up, registered) in [(&seeded(&ann), 1, 1), (&ann, 40403, 3)] {
+        let mut client = Client::new(DEFAULT);
         client.must("PUT /config", &json!({ "compatibility": "NONE" }));
-        client.must("POST /subjects/s/versions", &owned(int, json!({ "owner": "ann" })));
+        client.must("POST /subjects/s/versions", first);
         client.must("POST /subjects/s/versions", &owned(long, json!({ "owner": "bob" })));
         assert_eq!(client.version("POST /subjects/s", &avro(long)), 2);
         assert_eq!(client.version("POST /subjects/s/versions", &avro(long)), 2);
@@ -352,7 +376,7 @@ fn strict_mode_completes_missing_metadata_only_from_the_latest_version() {
         assert_eq!(client.version("POST /subjects/s/versions", &avro(int)), registered);
     }
 
-    let mut client = Client::new(STRICT);
+    let mut client = Client::new(DEFAULT);
     client.must("POST /subjects/s/versions", &avro(int));
     let versioned = |version: &str| owned(int, json!({ "confluent:version": version }));
     assert_eq!(["1", "2"].map(|it| client.version("POST /subjects/s", &versioned(it))), [1, 40403]);

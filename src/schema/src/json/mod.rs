@@ -7,7 +7,8 @@
 //! - The reader's `oneOf` is treated as `anyOf`, although it rejects a value that matches two branches.
 //!
 //! `compile` turns the documents into a graph of `node`s, on which `compare` and `validate` work.
-//! `structural` gives Confluent's verdict instead, for strict mode. Compatibility checks ignore `format` and the `content…` keywords.
+//! `structural` gives Confluent's verdict instead, for the registry's clients.
+//! Compatibility checks ignore `format` and the `content…` keywords.
 
 mod arrays;
 mod compare;

@@ -1,4 +1,4 @@
-//! Protobuf compatibility with exactly the verdict of Confluent's registry 8.3, for `--strict`.
+//! Protobuf compatibility with exactly the verdict of Confluent's registry 8.3.
 //!
 //! Confluent compares the declarations of two texts, where `compare` asks what happens to the data. So it rejects some
 //! harmless changes:

@@ -1,7 +1,7 @@
-//! The text that Confluent's registry 8.3 stores and compares, for `--strict`.
+//! The text that Confluent's registry 8.3 stores and compares.
 //!
 //! Confluent finds a schema only by its printed text. That text keeps the spelling of type names, explicit map entries
-//! and JSON names, and the order of imports and options. The default stored form loses some of this, so strict mode
+//! and JSON names, and the order of imports and options. Ottla's own stored form loses some of this, so the registry
 //! stores a text that keeps it.
 //!
 //! Invariant: as in every printed form, the messages keep their positions, although Confluent's printer can move them.

@@ -10,7 +10,6 @@ use crate::{Keys, Result};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ottla_config::ConfigError;
-use ottla_config::strict::{Leniency, Strictness};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -83,7 +82,8 @@ pub(super) struct Validator {
     scope_claim: String,
     skew_ms: i64,
     has_session_limit: bool,
-    strictness: Strictness,
+    /// Whether `--as-version` names an older release.
+    is_older_release: bool,
 }
 
 enum Kind {
@@ -155,7 +155,7 @@ impl Validator {
             scope_claim: option("ScopeClaimName", "scope").into(),
             skew_ms,
             has_session_limit: has_session_limit(keys),
-            strictness: keys.strictness,
+            is_older_release: keys.strictness.release().is_some(),
         })
     }
 
@@ -183,7 +183,7 @@ impl Validator {
             scope_claim: keys.get("sasl.oauthbearer.scope.claim.name").unwrap_or("scope").into(),
             skew_ms,
             has_session_limit: has_session_limit(keys),
-            strictness: keys.strictness,
+            is_older_release: keys.strictness.release().is_some(),
         })
     }
 
@@ -199,10 +199,8 @@ impl Validator {
         };
         let jwt = Jwt::parse(token).ok_or_else(|| invalid("it is not a JWT"))?;
         let identity = self.check_claims(&jwt, wall_ms).map_err(invalid)?;
-        if !self.strictness.allows(Leniency::TokenClaims)
-            && let Some(why) = self.rejection_by_kafka(&jwt, wall_ms)
-        {
-            return Err(invalid(&format!("{why} (--strict)")));
+        if let Some(why) = self.rejection_by_kafka(&jwt, wall_ms) {
+            return Err(invalid(why));
         }
         match &self.kind {
             Kind::Unsecured { scopes } if !scopes.iter().all(|scope| jwt.has(&self.scope_claim, scope)) => {
@@ -219,7 +217,7 @@ impl Validator {
         let expiry_ms = jwt.time_ms("exp")?;
         let overflows = !self.has_session_limit && expiry_ms.saturating_sub(wall_ms) > KAFKA_LIFETIME_MS_MAX;
         // The overflow has only been observed in the current release.
-        if overflows && self.strictness.release().is_none() {
+        if overflows && !self.is_older_release {
             return Some("it expires in centuries, so its exp claim is probably not in seconds");
         }
         let is_signed = matches!(self.kind, Kind::Signed { .. });

@@ -2,7 +2,7 @@
 //!
 //! `server` and `client` are the two sides. `scram` and `oauthbearer` have the messages of both. `jwt` validates tokens
 //! with the keys from `jwks`, and `tokens` refreshes a client's own token. `strimzi` implements Strimzi's OAuth
-//! classes, and `gssapi` is Kerberos on a listener. `syntax` has the additional checks of strict mode. `grant`
+//! classes, and `gssapi` is Kerberos on a listener. `syntax` has Kafka's rules for the unused parts. `grant`
 //! configures how tokens are fetched, and `aws` is a tool's login to Amazon MSK.
 
 pub mod aws;

@@ -7,7 +7,6 @@ use crate::is_equal;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ottla_base::scram::ScramMechanism;
-use ottla_config::strict::{Leniency, Strictness};
 
 /// The maximum size of the client-first message, which is kept until the client-final message arrives.
 const FIRST_BYTES_MAX: usize = 8192;
@@ -119,7 +118,7 @@ impl Challenged {
         self,
         last: &str,
         accounts: &dyn Accounts,
-        strictness: Strictness,
+        allows_repeated_nonce: bool,
     ) -> Result<Step, LoginFailure> {
         let Challenged { hash, name, is_token, client_nonce, nonce, transcript } = self;
         let read = || {
@@ -131,8 +130,8 @@ impl Challenged {
             Some((without_proof, given, STANDARD.decode(proof).ok().filter(|_| is_ours)?))
         };
         let (without_proof, given, proof) = read().ok_or(LoginFailure::InvalidCredentials)?;
-        if given != nonce && !strictness.allows(Leniency::ScramNonce) && !strictness.is_before(4, 0) {
-            let why = "the client repeats its nonce, which Kafka 4 rejects (--strict). Upgrade librdkafka to 2.6.1";
+        if given != nonce && !allows_repeated_nonce {
+            let why = "the client repeats its nonce, which Kafka 4 rejects. Upgrade librdkafka to 2.6.1 or later";
             return Err(LoginFailure::Logged(why.to_owned()));
         }
         let (credential, identity) = find(hash, &name, is_token, accounts).unzip();

@@ -6,7 +6,6 @@ use super::strimzi::{self, Inquiry};
 use super::{Mechanism, gssapi, oauthbearer, syntax};
 use crate::{Keys, Result, is_equal};
 use ottla_base::scram::ScramMechanism;
-use ottla_config::strict::{Leniency, Strictness};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -86,7 +85,8 @@ struct Enabled {
     session_ms_max: i64,
     /// A hash of the settings that the mechanism was built from.
     fingerprint: Vec<u8>,
-    strictness: Strictness,
+    /// Whether a SCRAM client may repeat its nonce, as it could before Kafka 4.
+    allows_repeated_nonce: bool,
 }
 
 enum Check {
@@ -242,7 +242,7 @@ impl Enabled {
             check,
             session_ms_max,
             fingerprint: keys.sasl_fingerprint(),
-            strictness: keys.strictness,
+            allows_repeated_nonce: keys.strictness.is_before(4, 0),
         })
     }
 }
@@ -313,9 +313,7 @@ impl Exchange {
         let bytes = message;
         let message = std::str::from_utf8(bytes).map_err(|_| LoginFailure::InvalidCredentials);
         let state = std::mem::replace(&mut self.state, State::Finished);
-        if let Ok(text) = message
-            && !self.enabled.strictness.allows(Leniency::SaslSyntax)
-        {
+        if let Ok(text) = message {
             check_syntax(self.enabled.mechanism, &state, text)?;
         }
         match (state, &self.enabled.check) {
@@ -325,7 +323,7 @@ impl Exchange {
                 self.state = State::Scram(Box::new(state));
                 Ok(Step::Challenge(challenge.into()))
             }
-            (State::Scram(state), _) => state.finish(message?, accounts, self.enabled.strictness),
+            (State::Scram(state), _) => state.finish(message?, accounts, self.enabled.allows_repeated_nonce),
             (State::First, Check::Tokens(validator)) => {
                 let (authorization_id, token) =
                     oauthbearer::read_first(message?).ok_or(LoginFailure::InvalidCredentials)?;
@@ -363,7 +361,7 @@ fn check_syntax(mechanism: Mechanism, state: &State, message: &str) -> std::resu
         (Mechanism::OAuthBearer, State::First | State::Introspecting(_)) => syntax::oauthbearer_first(message),
         _ => Ok(()),
     };
-    checked.map_err(|rule| LoginFailure::Logged(format!("{rule} (--strict)")))
+    checked.map_err(|rule| LoginFailure::Logged(rule.to_owned()))
 }
 
 /// Authenticates with Strimzi's validator. An invalid token fails the login immediately, whereas Kafka's handler sends

@@ -1,4 +1,4 @@
-//! The syntax that Kafka requires of SCRAM and OAUTHBEARER messages, for strict mode.
+//! The syntax that Kafka requires of SCRAM and OAUTHBEARER messages.
 //!
 //! These checks only add to those of `scram` and `oauthbearer`, which skip the parts of a message that they do not use.
 //! An error is logged, so it never quotes the message.

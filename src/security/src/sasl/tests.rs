@@ -1,6 +1,6 @@
 //! Tests of the client against the server, including inputs that other implementations have wrongly accepted.
 
-mod strict;
+mod malformed;
 
 use super::jwt::Jwt;
 use super::*;
@@ -130,7 +130,7 @@ fn a_truncated_replayed_or_channel_bound_scram_exchange_fails() {
 fn a_proof_that_is_right_for_another_nonce_fails() {
     let hash = ScramMechanism::Sha256;
     for (nonce, is_accepted) in
-        [("own{}", true), ("ownown{}", true), ("ownx{}", false), ("own{}x", false), ("own", false)]
+        [("own{}", true), ("ownown{}", false), ("ownx{}", false), ("own{}x", false), ("own", false)]
     {
         let (mut exchange, bare) = (exchange(SCRAM), scram::first_bare("a,l=ice", "own", false));
         let Ok(Step::Challenge(challenge)) = exchange.step(format!("n,,{bare}").as_bytes(), &Known, NOW_MS) else {
@@ -305,7 +305,7 @@ fn keys_and_claims_are_read_as_leniently_as_kafka_reads_them() {
             ("sasl.oauthbearer.allow.unverified.issuer", "true"),
         ]);
         keys.java = JavaOptions::of(|_| Some(format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}")));
-        let claims = format!(r#"{{"iat":0,"exp":{NOW_MS},{claims}}}"#);
+        let claims = format!(r#"{{"iat":0,"exp":{},{claims}}}"#, NOW_MS / 1000 + 9);
         let signed = format!("{}.{}", encode(br#"{"alg":"ES256"}"#), encode(claims.as_bytes()));
         let token = format!("{signed}.{}", encode(key.sign(&random, signed.as_bytes()).unwrap().as_ref()));
         let validator = jwt::Validator::new(&keys, &crate::jaas::Module::default()).unwrap();

@@ -9,6 +9,7 @@
 //! - A new leader whose high watermark has not reached its epoch's start: OFFSET_NOT_AVAILABLE (LEADER_NOT_AVAILABLE
 //!   below version 5).
 //! - A search waits for its turn. It fails with MESSAGE_TOO_LARGE for a batch that the memory limit does not allow to read.
+//! - A local search fails with INVALID_RECORD at a compressed record above `max.decompressed.message.bytes`.
 //! Versions
 //! - 2: isolation level. 4: leader epochs. 7: −3. 8: −4. 9: −5. 10: timeout for searches in remote storage. 11: −6.
 
@@ -17,7 +18,6 @@ use crate::remote::Search;
 use crate::replica::Replica;
 use crate::testing::state::faults::FaultTarget;
 use ottla_base::errors::{ApiError, KafkaError};
-use ottla_config::strict::Leniency;
 use ottla_diagnostics::Cause;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_net::time::Instant;
@@ -134,8 +134,9 @@ async fn search_locally(
     timestamp: i64,
 ) -> Result<Option<TimestampAndOffset>, ApiError> {
     let node = context.node();
-    let is_lenient = node.config.strictness().allows(Leniency::LargeRecordSearch);
-    let record_bytes_max = (!is_lenient).then(|| replica.settings().max_decompressed_message_bytes);
+    // The default limit is above the size of any record, so the batch is not read a second time.
+    let record_bytes_max = Some(replica.settings().max_decompressed_message_bytes)
+        .filter(|bytes| (bytes.unsigned_abs() as usize) < MAX_DECOMPRESSED_BYTES);
     let search = move |log: &LogSnapshot| {
         let found = match timestamp {
             MAX_TIMESTAMP => log.max_timestamp_offset()?,
@@ -143,7 +144,11 @@ async fn search_locally(
         };
         match (found.filter(|found| found.offset >= log.local_start_offset), record_bytes_max) {
             (Some(found), Some(bytes_max)) if reaches_large_record(log, found.offset, bytes_max)? => {
-                Ok(Err(ApiError::bare(KafkaError::InvalidRecord)))
+                let why = format!(
+                    "The search by timestamp has reached a compressed record that is larger than the topic's \
+                     max.decompressed.message.bytes, which is {bytes_max}. Raise that setting"
+                );
+                Ok(Err(ApiError { error: KafkaError::InvalidRecord, message: Some(why) }))
             }
             _ => Ok(Ok(found)),
         }

@@ -13,7 +13,6 @@ use indexmap::IndexMap;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
-use ottla_config::strict::Leniency;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::features::SHARE_VERSION;
 use ottla_protocol::messages::share_acknowledge_response::{
@@ -137,8 +136,7 @@ pub(super) fn leader(
     if error != KafkaError::NotLeaderOrFollower {
         // Kafka leaves both fields at 0. After any error, such as a late acknowledgement, franz-go before 1.22.3 takes
         // that for a move to broker 0 and stops reading the partition.
-        let is_lenient = context.node().config.strictness().allows(Leniency::ShareLeaderHint);
-        let unset = if error != KafkaError::None && is_lenient { -1 } else { 0 };
+        let unset = if error == KafkaError::None { 0 } else { -1 };
         return LeaderIdAndEpoch { leader_id: unset, leader_epoch: unset };
     }
     context.node().note_redirect();

@@ -3,8 +3,8 @@
 //! Behaviour
 //! - Acknowledgements that come with it are taken first. It then waits up to `max_wait_ms` for records that nobody holds.
 //! - Permissions are checked at every fetch, also for the partitions that only its session names.
-//! - A member that exceeds its quota gets its records, and then has to wait. Kafka and strict mode withhold them,
-//!   locked and counted as delivered.
+//! - A member that exceeds its quota gets its records, and then has to wait. Kafka withholds them, locked and
+//!   counted as delivered.
 //! Versions
 //! - 2: `share.acquire.mode` (KIP-1206), renewing locks (KIP-1222).
 
@@ -20,7 +20,6 @@ use bytes::Bytes;
 use encode::{Partition, Response};
 use gather::{Asked, gather};
 use ottla_base::errors::KafkaError;
-use ottla_config::strict::Leniency;
 use ottla_net::time::{self, Instant};
 use ottla_protocol::messages::ShareFetchRequest;
 use ottla_replication::share_partition::AcquireRequest;
@@ -141,21 +140,5 @@ async fn fetch(context: &RequestContext, mut request: ShareFetchRequest) -> Resu
         response.throttle_ms = node.quotas.fetch.record(context.client(), bytes as f64);
         context.throttle(response.throttle_ms);
     }
-    if !node.config.strictness().allows(Leniency::ShareQuota) && !has_last_delivery(&response, settings.delivery_limit)
-    {
-        let throttle_ms = context.spent.as_ref().map_or(0, |spent| spent.settle(context)).max(response.throttle_ms);
-        if throttle_ms > 0 {
-            // Refund the quota, because the records are not sent.
-            node.quotas.fetch.unrecord(context.client(), bytes as f64);
-            context.throttle(throttle_ms);
-            return Ok(Response { throttle_ms, ..Response::default() });
-        }
-    }
     Ok(response)
-}
-
-/// Whether a record has reached the delivery limit. If it were withheld, it could be archived without ever being sent.
-fn has_last_delivery(response: &Response, delivery_limit: i16) -> bool {
-    let partitions = response.topics.values().flat_map(|topic| topic.values());
-    partitions.flat_map(|partition| &partition.acquired).any(|it| it.delivery_count >= delivery_limit)
 }

@@ -5,7 +5,7 @@
 //! it, so a store that is slower than `remote.fetch.max.wait.ms` can still be read.
 //!
 //! Unlike in Kafka, an exceeded fetch quota stops only the downloads, and windows in memory are still served. A
-//! response has only complete batches, and has the first one even if the size limit is 0.
+//! response has only complete batches.
 
 use super::caches::{INDEX_BYTES_MAX, Prefetch, Windows};
 use super::manager::{READ, RemoteLogManager, key_of};

@@ -45,7 +45,19 @@ pub async fn respond(node: &Arc<Node>, call: &Call, sender: Option<Sender>) -> R
     if sender == Some(Sender::Port) {
         node.note_registry_call(call, &reply);
     }
+    if sender != Some(Sender::Broker) && call.method == "PUT" && reply.status == 200 {
+        warn_of_ignored_level(node, call);
+    }
     reply
+}
+
+fn warn_of_ignored_level(node: &Node, call: &Call) {
+    let what = "The schema registry has ignored compatibilityLevel in a PUT to /config";
+    if Request::of(call).is_ok_and(|request| request.has_ignored_level())
+        && node.rejections.admit_warning(None, "compatibilityLevel", what)
+    {
+        tracing::warn!("{what}, as Confluent's does. The level is unchanged. Name the field compatibility instead.");
+    }
 }
 
 /// Handles the node's own call, even while a reset has paused client requests.

@@ -7,7 +7,6 @@ use crate::node::shares::{Phase, SharePartitionHandle};
 use crate::remote::Source;
 use crate::replica::Replica;
 use ottla_base::errors::KafkaError;
-use ottla_config::strict::Leniency;
 use ottla_record::batch::BatchHeader;
 use ottla_replication::partition::{PartitionView, ReadBound};
 use ottla_replication::share_partition::{AcquireRequest, Acquired, LogBatch, Settings, SharePartition, Span};
@@ -81,18 +80,10 @@ impl Reading<'_> {
         let bound = view.bound(settings.bound);
         let reach = partition.reach(next, &self.wanted, settings);
         let is_committed = settings.bound == ReadBound::LastStableOffset;
-        let mut keeps_partial_batch = false;
         let (plan, headers, aborted) = match source {
             Source::Local(offset) => {
-                let mut plan = log.read(offset, max_bytes, bound, self.is_first)?;
+                let plan = log.read(offset, max_bytes, bound, self.is_first)?;
                 let headers = log.headers(&plan, next, reach)?;
-                // Kafka trims a read to the acquired batches only if it has several complete ones.
-                if !self.node.config.strictness().allows(Leniency::CompleteBatches)
-                    && let [only] = &headers[..]
-                {
-                    plan = log.fill(plan, max_bytes, bound)?;
-                    keeps_partial_batch = log.headers(&plan, only.next_offset(), 1)?.len() == 1;
-                }
                 let end = headers.last().filter(|_| is_committed).map(BatchHeader::next_offset);
                 let aborted = end.map(|end| log.aborted_transactions(next, end)).transpose()?;
                 (plan, headers, aborted.unwrap_or_default())
@@ -120,9 +111,6 @@ impl Reading<'_> {
         let acquired = partition.acquire(next, &batches, &self.wanted, settings, self.node.data_time());
         let Some(first) = acquired.first() else { return Ok(Taken::default()) };
         let Some(last) = acquired.last() else { return Ok(Taken::default()) };
-        if keeps_partial_batch {
-            return Ok(Taken { acquired, records: plan });
-        }
         let bytes_of = |count: usize| headers[..count].iter().map(|header| header.size_in_bytes() as u64).sum::<u64>();
         let from = bytes_of(batches.partition_point(|batch| batch.offsets.last < first.offsets.first));
         let to = bytes_of(batches.partition_point(|batch| batch.offsets.first <= last.offsets.last));

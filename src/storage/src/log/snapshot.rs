@@ -108,20 +108,6 @@ impl LogSnapshot {
         self.plan(Wanted { offset: fetch_offset, max_bytes, upper_bound, min_one_message }, Unchecked::GiveUp)
     }
 
-    /// Extends the result of [`Self::read`] to `max_bytes`, so that it may end with a partial batch. This changes only
-    /// a read from memory, because a read from a file already does that.
-    pub fn fill(&self, plan: FetchPlan, max_bytes: u32, upper_bound: i64) -> Result<FetchPlan, ReadError> {
-        let index = self.segments.binary_search_by_key(&plan.segment_base_offset, |it| it.base_offset);
-        let (Some(PlanPart::Bytes(_)), Ok(index)) = (plan.parts.first(), index) else { return Ok(plan) };
-        let bound = self.lost.first_from(plan.base_offset).map_or(upper_bound, |lost| lost.start.min(upper_bound));
-        let end = self.position_of_bound(index, bound, self.size_of(index))?;
-        let len = u64::from(max_bytes).min(end.saturating_sub(plan.position));
-        if len <= plan.size {
-            return Ok(plan);
-        }
-        self.file_plan(&self.segments[index], plan.base_offset, plan.position, len, false)
-    }
-
     /// Returns a plan that reads the same bytes from their file, if `plan` has them in memory and the file can be opened.
     pub fn uncached(&self, plan: FetchPlan) -> FetchPlan {
         let index = self.segments.binary_search_by_key(&plan.segment_base_offset, |it| it.base_offset);

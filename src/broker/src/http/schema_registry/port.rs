@@ -15,9 +15,9 @@ use ottla_config::strict::Strictness;
 use ottla_net::task::boxed;
 use ottla_net::time;
 use ottla_net::transport::Transport;
+use ottla_registry::admission;
 use ottla_registry::call::{BODY_BYTES_MAX, Call, Reply};
 use ottla_registry::errors::{Code, Error};
-use ottla_registry::strict;
 use ottla_security::tls;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -135,7 +135,7 @@ impl<S: Service> Port<S> {
         is_busy.store(true, Ordering::Relaxed);
         let mut call = Call { body: body.into(), ..call_of(&head.method, &head.uri) };
         let header = |name: &str| head.headers.get(name).and_then(|it| it.to_str().ok()).unwrap_or_default();
-        if let Err(rejection) = strict::admit(&mut call, self.strictness, header) {
+        if let Err(rejection) = admission::admit(&mut call, self.strictness, header) {
             return Ok(rejection);
         }
         let mut reply = self.service.respond(user, call).await;

@@ -42,7 +42,7 @@ async fn describe_version(node: &Arc<Node>, subject: &str, version: Option<i64>)
         versions => versions?,
     };
     let mut target = format!("/config/{name}?defaultToGlobal=true");
-    ottla_registry::strict::mark(&mut target, node.config.strictness());
+    ottla_registry::admission::mark(&mut target, node.config.strictness());
     let mut config = get(node, target).await?;
     Ok(json!({
         "subject": subject, "version": it["version"], "id": it["id"], "type": it["schemaType"],

@@ -1,4 +1,4 @@
-//! The verdict of Confluent Schema Registry 8.3 on two JSON Schemas, for strict mode.
+//! The verdict of Confluent Schema Registry 8.3 on two JSON Schemas.
 //!
 //! Confluent compares the two structures keyword by keyword. So it rejects some harmless changes, accepts some harmful
 //! ones, and fails with an internal error on a few. The suite `confluent-verdicts` checks the agreement.

@@ -41,7 +41,7 @@ fn only_a_harmless_change_is_called_harmless() {
     assert_eq!(
         text("{'type':'string','minLength':0}", "{'type':'string'}"),
         "at #/minLength, the reader has `minLength`, and the writer does not. \
-         The change is harmless, but Confluent's registry rejects it (--strict)"
+         The change is harmless, but Confluent's registry rejects it"
     );
     assert!(!text("{'type':'string','minLength':1}", "{'type':'string'}").contains("harmless"));
 }

@@ -1,4 +1,4 @@
-//! What `--strict` stores, finds and rejects. In the tables of changes, the writer comes first.
+//! What Confluent's registry stores, finds and rejects. In the tables of changes, the writer comes first.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -17,7 +17,6 @@ use crate::testing::state::consumers::Pause;
 use crate::testing::state::faults::FaultTarget;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::ZERO_UUID;
-use ottla_config::strict::Leniency;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_replication::fetch_session::{FetchPartition, PartitionRequest, Wanted, Watch};
 use ottla_replication::partition::{FollowerFetch, PartitionView, ReadBound};
@@ -404,11 +403,6 @@ fn read_records(
         Source::Local(offset) => {
             local = view.log.try_read(offset, max_bytes, bound, min_one);
             let mut plan = local.as_mut().map_err(|error| failed(error))?.as_mut();
-            if !params.rules.strictness.allows(Leniency::CompleteBatches)
-                && let Some(plan) = plan.as_deref_mut()
-            {
-                *plan = view.log.fill(std::mem::take(plan), max_bytes, bound).map_err(|error| failed(&error))?;
-            }
             if let Some(read) = plan.as_ref().filter(|it| is_committed && !it.first_entry_incomplete && it.size > 0) {
                 let end = view.log.upper_bound_of(read).min(bound);
                 match view.log.try_aborted_transactions(offset, end).map_err(|error| failed(&error))? {
@@ -436,7 +430,8 @@ fn read_records(
             plan
         }
         Source::Remote(window) => {
-            let min_one = min_one && (max_bytes > 0 || params.rules.strictness.allows(Leniency::RemoteFirstBatch));
+            // Unlike a local read, Kafka's remote read returns nothing for a limit of 0.
+            let min_one = min_one && max_bytes > 0;
             let (plan, end) = window.read(asked.fetch_offset, max_bytes, bound, min_one);
             aborted = window.aborted_in(asked.fetch_offset..end);
             remote_end = Some(end);

@@ -13,7 +13,6 @@ use crate::share::read::{Reading, Taken};
 use crate::telemetry::metrics::TopicMeter;
 use crate::testing::intercept::{self, Observation};
 use ottla_base::errors::KafkaError;
-use ottla_config::strict::Leniency;
 use ottla_net::time::{self, Instant};
 use ottla_replication::partition::{PartitionView, ReadBound};
 use ottla_replication::share_partition::sessions::{MemberKey, PartitionId};
@@ -183,11 +182,11 @@ fn take(
     let node = context.node();
     let wanted = asked.wanted.clone();
     let mut reading = Reading { node, settings: asked.settings, wanted, max_bytes: asked.max_bytes, is_first: true };
-    let equal_share = (!node.config.strictness().allows(Leniency::ShareFetchBytes))
-        .then(|| asked.max_bytes / seen.iter().filter(|it| it.next.is_some()).count().max(1) as u64);
+    // Kafka divides the limit equally among the partitions.
+    let equal_share = asked.max_bytes / seen.iter().filter(|it| it.next.is_some()).count().max(1) as u64;
     let mut bytes_left = asked.max_bytes;
     let one = |(Source { id, replica, handle }, seen): (&Source, &Seen)| {
-        reading.max_bytes = equal_share.map_or(bytes_left, |share| share.min(bytes_left));
+        reading.max_bytes = equal_share.min(bytes_left);
         let read = reading.take(handle, replica, &seen.view).map(|Taken { acquired, mut records }| {
             bytes_left = bytes_left.saturating_sub(records.size);
             replica.meters.mark(TopicMeter::BytesOut, records.size as usize);

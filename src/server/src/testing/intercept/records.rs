@@ -9,7 +9,6 @@ use crate::testing::state::faults::FaultTarget;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::is_internal_topic;
 use ottla_chaos::Action;
-use ottla_config::strict::Strictness;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_replication::fetch_session::FetchPartition;
 
@@ -38,8 +37,6 @@ pub(crate) struct FetchRules {
     pub max_wait_ms: i32,
     /// The stage of the pause, if the request arrived during a reset. Its offsets may then predate the reset.
     pub pause: Option<Pause>,
-    /// Never strict for a follower.
-    pub strictness: Strictness,
     pub expects_faults: bool,
     /// Whether the readers of observations need to know where the records in the response end.
     pub is_observed: bool,
@@ -53,7 +50,6 @@ impl FetchRules {
         FetchRules {
             max_wait_ms: if pause.is_some() { max_wait_ms.min(PAUSED_WAIT_MS_MAX) } else { max_wait_ms },
             pause,
-            strictness: if is_consumer { context.node().config.strictness() } else { Strictness::default() },
             expects_faults: context.may_be_hit(),
             is_observed: is_consumer && context.node().testing.observer.is_some(),
         }

@@ -1,10 +1,8 @@
-//! Logins that succeed by default. In strict mode, each has the outcome that it has on Kafka 4.4.0.
+//! Logins with correct credentials, but a malformed message or claim. Each has the outcome that it has on Kafka 4.4.0.
 
 use super::*;
 use base64::engine::general_purpose::STANDARD;
 use ottla_config::strict::Strictness;
-
-const STRICT: Strictness = Strictness::strict(None);
 
 fn begin(keys: &Keys, mechanism: &str, strictness: Strictness) -> Exchange {
     Server::new(&keys.clone().with_strictness(strictness)).unwrap().begin(mechanism).unwrap()
@@ -36,22 +34,20 @@ fn scram_messages_must_have_kafkas_syntax() {
         ("own", "c=n!,r={}", false),
         ("own", "c=biws,r={},a=b", false),
     ] {
-        let accepted = [Strictness::default(), STRICT].map(|mode| is_scram_accepted(mode, first, last));
-        assert_eq!(accepted, [true, is_valid], "{first} {last}");
+        assert_eq!(is_scram_accepted(Strictness::default(), first, last), is_valid, "{first} {last}");
     }
 }
 
 #[test]
 fn old_librdkafka_can_use_scram_before_kafka_4() {
-    let is_accepted = |release| is_scram_accepted(Strictness::strict(Some(release)), "own", "c=biws,r=own{}");
+    let is_accepted = |release| is_scram_accepted(Strictness::of_release(Some(release)), "own", "c=biws,r=own{}");
     assert_eq!(["3.9", "4.0"].map(is_accepted), [true, false]);
 }
 
 fn assert_oauth(keys: &Keys, credentials: &str, is_valid: bool) {
     let message = format!("n,,\x01auth=Bearer {credentials}\x01\x01");
-    let step = |mode| begin(keys, "OAUTHBEARER", mode).step(message.as_bytes(), &Known, NOW_MS);
-    let accepted = [Strictness::default(), STRICT].map(|mode| matches!(step(mode), Ok(Step::Done(..))));
-    assert_eq!(accepted, [true, is_valid], "{credentials:?}");
+    let step = begin(keys, "OAUTHBEARER", Strictness::default()).step(message.as_bytes(), &Known, NOW_MS);
+    assert_eq!(matches!(step, Ok(Step::Done(..))), is_valid, "{credentials:?}");
 }
 
 /// Returns the header and the claims of a token that is valid except for `claim`.

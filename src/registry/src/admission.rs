@@ -1,14 +1,14 @@
-//! Strict mode at the registry's port: the headers and routes that Confluent's server rejects.
+//! The checks at the registry's port: the headers and routes that Confluent's server rejects.
 //!
-//! The remaining checks need the registry's state, so the port marks the call with a query parameter for the leader of
-//! `_schemas`. A node's own calls, such as those of a seed, do not pass the port, so they are not strict.
+//! Only the port knows the client's headers and whether its node is strict, so it marks the call with query parameters
+//! for the leader of `_schemas`. A node's own calls, such as those of a seed, do not pass the port.
 
 use crate::call::{Call, Reply};
 use crate::errors::{Code, Result};
 use crate::parameters::STRICT_MARK;
 use crate::request::{Aspect, Request, Route, SchemaKey};
 use crate::{legacy, names};
-use ottla_config::strict::{Leniency, Strictness};
+use ottla_config::strict::Strictness;
 use serde_json::json;
 
 const MEDIA_TYPES: [&str; 5] = [
@@ -23,23 +23,16 @@ const UNSUPPORTED_MEDIA_TYPE: u16 = 415;
 
 /// Checks a client's call, and adds the marks that the leader needs. `header` returns "" for a missing header.
 pub fn admit<'a>(call: &mut Call, strictness: Strictness, header: impl Fn(&str) -> &'a str) -> Result<(), Reply> {
-    // The newer response fields came with Confluent's release 8, which belongs to Kafka 4.
-    if strictness.allows(Leniency::RegistryOldClients) || strictness.is_before(4, 0) {
-        legacy::mark(call, &header);
-    }
-    if !strictness.allows(Leniency::RegistryApi)
-        && let Ok(request) = Request::of(call)
-    {
+    legacy::mark(call, &header);
+    if let Ok(request) = Request::of(call) {
         check_route(&request.route)?;
     }
-    if !strictness.allows(Leniency::RegistryMediaTypes) {
-        check_media_types(&call.method, header("content-type"), header("accept"))?;
-    }
+    check_media_types(&call.method, header("content-type"), header("accept"))?;
     mark(&mut call.target, strictness);
     Ok(())
 }
 
-/// Makes the leader handle the call with this `target` in strict mode, if that is on.
+/// Makes the leader resolve the settings for this `target` as in strict mode, if that is on.
 pub fn mark(target: &mut String, strictness: Strictness) {
     if strictness.is_strict() {
         let separator = if target.contains('?') { "&" } else { "?" };
@@ -50,12 +43,12 @@ pub fn mark(target: &mut String, strictness: Strictness) {
 fn check_route(route: &Route) -> Result<()> {
     match route {
         Route::Schema(SchemaKey::Guid(_), Aspect::Text | Aspect::Subjects | Aspect::Versions) => {
-            Err(Code::NoRoute.says("Confluent's registry has this route only for ids, not for GUIDs (--strict)"))
+            Err(Code::NoRoute.says("Confluent's registry has this route only for ids, not for GUIDs"))
         }
         Route::Register(subject) | Route::SetConfig(Some(subject)) | Route::SetMode(Some(subject))
             if names::split(subject).1 == "__EMPTY" =>
         {
-            Err(Code::InvalidSubject.says("The subject __EMPTY is reserved (--strict)"))
+            Err(Code::InvalidSubject.says("The subject __EMPTY is reserved"))
         }
         _ => Ok(()),
     }
@@ -67,7 +60,7 @@ fn check_media_types(method: &str, content_type: &str, accept: &str) -> Result<(
         name.is_empty() || name == also || MEDIA_TYPES.contains(&name.as_str())
     };
     let reject = |status: u16, header: &str, value: &str| {
-        let message = format!("{header} is {value:?}, which is not supported (--strict). Use application/json");
+        let message = format!("{header} is {value:?}, which is not supported. Use application/json");
         Err(Reply { status, ..Reply::from(json!({ "error_code": status, "message": message })) })
     };
     if matches!(method, "POST" | "PUT") && !is_supported(content_type, "application/octet-stream") {

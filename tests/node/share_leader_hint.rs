@@ -48,10 +48,5 @@ fn hints(strict: &str) -> [(i32, i32); 2] {
 
 #[test]
 fn an_error_does_not_send_a_share_consumer_to_broker_0() {
-    assert_eq!(hints("0"), [(-1, -1); 2]);
-}
-
-#[test]
-fn strict_mode_names_broker_0_as_kafka_does() {
-    assert_eq!(hints("1"), [(0, 0); 2]);
+    assert_eq!(["0", "1"].map(hints), [[(-1, -1); 2]; 2]);
 }

@@ -1,11 +1,10 @@
-//! A share consumer that exceeds its quota.
+//! A share consumer's quota and size limit.
 
-use crate::harness::client::Client;
 use crate::harness::fixture::*;
 use crate::node::quotas;
-use crate::node::share_partitions::{EARLIEST, Member, SETTINGS, prepare};
+use crate::node::share_partitions::{EARLIEST, Member, SETTINGS, configure, prepare};
+use ottla_protocol::generated::ShareFetchRequest;
 use ottla_protocol::generated::share_fetch_request::{FetchPartition, FetchTopic};
-use ottla_protocol::generated::{ShareFetchRequest, ShareFetchResponse};
 
 /// Returns the delivery counts in the first two throttled responses, with a delivery limit of 2.
 fn delivery_counts(strict: &str) -> [Vec<i16>; 2] {
@@ -21,7 +20,7 @@ fn delivery_counts(strict: &str) -> [Vec<i16>; 2] {
     // The broker stops reading from a throttled connection. The second one waits until the first one's locks expire.
     let mut clients = [broker.connect(), broker.connect()];
     clients.each_mut().map(|client| {
-        let response = fetch_as_new_member(client, &member);
+        let response = client.call(&fetch_as_new_member(&member), 2);
         assert!(response.error_code == 0 && response.throttle_time_ms > 0, "{response:?}");
         let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
         let mut counts: Vec<_> = partitions.flat_map(|it| &it.acquired_records).map(|it| it.delivery_count).collect();
@@ -30,8 +29,8 @@ fn delivery_counts(strict: &str) -> [Vec<i16>; 2] {
     })
 }
 
-fn fetch_as_new_member(client: &mut Client, peer: &Member) -> ShareFetchResponse {
-    let request = ShareFetchRequest {
+fn fetch_as_new_member(peer: &Member) -> ShareFetchRequest {
+    ShareFetchRequest {
         group_id: Some(s("g")),
         member_id: Some(s(&unique("m"))),
         max_wait_ms: 600_000,
@@ -41,16 +40,33 @@ fn fetch_as_new_member(client: &mut Client, peer: &Member) -> ShareFetchResponse
         batch_size: 500,
         topics: vec![FetchTopic { topic_id: peer.topic_id, partitions: vec![FetchPartition::default()] }],
         ..ShareFetchRequest::default()
-    };
-    client.call(&request, 2)
+    }
 }
 
 #[test]
-fn a_throttled_share_consumer_gets_its_records_by_default() {
-    assert_eq!(delivery_counts("0"), [vec![1], vec![2]]);
+fn a_throttled_share_consumer_gets_its_records() {
+    assert_eq!(["0", "1"].map(delivery_counts), [[[1], [2]]; 2]);
 }
 
 #[test]
-fn strict_mode_withholds_the_records_except_at_their_last_delivery() {
-    assert_eq!(delivery_counts("1"), [vec![], vec![2]]);
+fn the_partitions_of_a_share_fetch_get_equal_parts_of_its_size_limit() {
+    let broker = Broker::with(SETTINGS);
+    let client = &mut broker.connect();
+    create(client, "t", 2, &[]);
+    configure(client, &[EARLIEST]);
+    let record = batch(&["v"]);
+    for partition in [0, 1].repeat(100) {
+        assert_eq!(produce_to(client, "t", partition, record.clone()).error_code, 0);
+    }
+    let mut request = fetch_as_new_member(&Member::join(&broker));
+    request.max_bytes = 2 * record.len() as i32;
+    request.topics[0].partitions.push(FetchPartition { partition_index: 1, ..FetchPartition::default() });
+    // A partition whose state is still loading gets no part.
+    wait_for("a batch of each partition", || {
+        let response = client.call(&request, 2);
+        assert_eq!(response.error_code, 0);
+        request.share_session_epoch += 1;
+        let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+        partitions.filter(|it| !it.acquired_records.is_empty()).count() == 2
+    });
 }

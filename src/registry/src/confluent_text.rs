@@ -1,17 +1,15 @@
-//! Finds a Protobuf version that was stored in strict mode, after that mode is switched off or the version is copied.
+//! Finds a Protobuf version that has Confluent's layout where the search by meaning misses it, or a seed's copy of it.
 //!
 //! Confluent's text may differ from the request even in meaning: it sorts the first constant of an enum, and drops the
-//! custom options of a descriptor. So the search by meaning misses it.
+//! custom options of a descriptor.
 //!
-//! Invariant: a strict request finds only imported versions here, so the others are found exactly as in Confluent's
-//! registry. For that reason, it does not look for the text that the default mode normalizes.
+//! Invariant: Confluent's rules find only imported versions here, so the others are found exactly as in its registry.
 
 use crate::content::Content;
 use crate::lookup::{Found, Sought, by_text};
-use crate::parsed::Parsed;
+use crate::parsed::{Parsed, Rules};
 use crate::records::Stored;
 use crate::state::State;
-use ottla_config::strict::Leniency;
 use ottla_schema::Work;
 use ottla_schema::protobuf::confluent::Normalization;
 
@@ -30,26 +28,26 @@ pub(crate) fn find<'a, V: Iterator<Item = (i32, &'a Stored)>>(
     sent: &Content,
     normalization: Normalization,
     purpose: Purpose,
-    Sought { content, parsed, strictness, .. }: Sought<'_>,
+    Sought { content, parsed, rules, .. }: Sought<'_>,
     versions: impl Fn() -> V,
 ) -> Found<'a> {
     if !matches!(parsed, Parsed::Protobuf(_)) || versions().next().is_none() {
         return None;
     }
-    // A seed stores a copy in the default layout. If that changes the text, the version keeps its original GUID.
+    // A seed stores a copy in Ottla's layout. If that changes the text, the version keeps its original GUID.
     let copies = || versions().filter(|(_, it)| it.content.stored_guid.is_some());
-    let find_copy = |strict: &Content| {
+    let find_copy = |original: &Content| {
         copies().next()?;
-        by_text(&Content { text: parse(state, strict)?.stored(false), ..strict.clone() }, strictness, copies())
+        by_text(&Content { text: parse(state, original)?.stored(false), ..original.clone() }, rules, copies())
     };
-    if !strictness.allows(Leniency::RegistryLookup) {
+    if rules == Rules::Confluent {
         return find_copy(content);
     }
     let find_form_of = |source: &Content, normalization| {
-        let strict = as_confluent(state, source, normalization)?;
-        by_text(&strict, strictness, versions()).or_else(|| find_copy(&strict))
+        let printed = as_confluent(state, source, normalization)?;
+        by_text(&printed, rules, versions()).or_else(|| find_copy(&printed))
     };
-    // By default, adding an option to a schema creates a version. Nothing shows which mode has stored the one without.
+    // Adding an option to a schema creates a version. Nothing shows whether the option was dropped from the stored one.
     let found = find_form_of(sent, normalization)
         .filter(|_| purpose == Purpose::LookUp || keeps_options(state, sent) == Some(true));
     if found.is_some() || normalization == Normalization::None {
