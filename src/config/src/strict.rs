@@ -1,7 +1,9 @@
-//! `--strict`: the table of cases that Ottla handles more leniently than Kafka, and the switch that removes them.
+//! `--strict`: the table of Kafka's waits that Ottla shortens and of its bugs that Ottla avoids, and the switch that
+//! restores them.
 //!
-//! A lenient response hides a bug of an application that is tested on Ottla and deployed on Kafka. Code that is lenient
-//! asks [`Strictness::allows`] at the point of decision. The table generates that of `docs/reference/strict.md`.
+//! Both can hide a bug of an application that is tested on Ottla and deployed on Kafka. Any other response of Kafka is
+//! the only one, on every node. Code asks [`Strictness::allows`] at the point of decision. The table generates that of
+//! `docs/reference/strict.md`.
 //!
 //! Invariant: strict mode never imitates a loss of data, and never weakens a limit or a security check.
 
@@ -41,9 +43,9 @@ macro_rules! leniencies {
 
 // Each comment has two paragraphs: what Ottla does by default, and the manual's text on what strict mode does instead.
 leniencies! {
-    /// The development defaults set `group.initial.rebalance.delay.ms` to 0.
+    /// A development node sets `group.initial.rebalance.delay.ms` to 0.
     ///
-    /// `group.initial.rebalance.delay.ms` defaults to 3000, even where Ottla's development default is 0.
+    /// A new classic group waits three seconds for members, unless you set `group.initial.rebalance.delay.ms`.
     InitialRebalanceDelay = "initial-rebalance-delay",
     /// A development node has short intervals for consumer, share and streams groups. Every node asks a member back
     /// soon while its assignment is pending, and does not count an empty assignment towards the assignment interval.
