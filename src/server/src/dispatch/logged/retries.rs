@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// Returns the cause if the request's only error is one that correct clients get, and retry.
 pub(super) fn retriable_cause(api: &Api, context: &RequestContext, seen: &Seen) -> Option<Cause> {
-    use KafkaError::*;
+    use KafkaError::{ConcurrentTransactions, LeaderNotAvailable, UnknownTopicOrPartition};
     let [code] = &seen.errors[..] else { return None };
     let cause = match (api.name, KafkaError::from_code(*code)?) {
         ("Metadata", UnknownTopicOrPartition | LeaderNotAvailable) if were_hidden(context, &seen.names) => {
@@ -22,7 +22,7 @@ pub(super) fn retriable_cause(api: &Api, context: &RequestContext, seen: &Seen) 
         (_, ConcurrentTransactions) => {
             "like Kafka, the broker returns this error until the previous transaction has ended. The client must retry"
         }
-        _ => return Option::None,
+        _ => return None,
     };
     Some(Cause::Stated(cause.to_owned()))
 }
