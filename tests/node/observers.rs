@@ -36,7 +36,7 @@ fn until_snapshot(client: &mut Client, dir: &Path, prefix: &str, offset: i64) ->
 }
 
 /// Starts broker 2, which follows the controller of `first` and keeps its data in `dir`.
-fn second(first: &Broker, dir: &Path, settings: &[&str]) -> Broker {
+pub(crate) fn second(first: &Broker, dir: &Path, settings: &[&str]) -> Broker {
     let cluster_id = first.connect().call(&DescribeClusterRequest::default(), 0).cluster_id;
     let controllers = format!("controller.quorum.bootstrap.servers={}", first.controller_address());
     let own = ["process.roles=broker", "node.id=2", "listeners=PLAINTEXT://127.0.0.1:0", &controllers];

@@ -382,12 +382,15 @@ fn auto_created_topics_count_as_mutations() {
         let response = client.call(&request, 9);
         (response.topics[0].error_code, response.throttle_time_ms)
     };
-    assert_eq!(used(&mut client, &first), (0, 0), "the first mutation may exceed the quota");
+    // The first mutation may exceed the quota.
+    assert_eq!(used(&mut client, &first), (3, 0));
+    wait_for("the first topic", || used(&mut client, &first) == (0, 0));
     // The error cannot be reported. The topic is not created, and the client is not throttled.
     assert_eq!(used(&mut client, &second), (3, 0));
     assert_eq!(used(&mut client, &first), (0, 0));
     assert_eq!(client.call(&create_request(&second, 1, &[]), 7).topics[0].error_code, 89);
     // `client` is now throttled, so new connections are used.
     set(&mut broker.connect(), &[("user", None), ("client-id", Some("test"))], &[("controller_mutation_rate", None)]);
-    assert_eq!(used(&mut broker.connect(), &second), (0, 0));
+    let mut client = broker.connect();
+    wait_for("the second topic", || used(&mut client, &second) == (0, 0));
 }

@@ -178,7 +178,8 @@ fn metadata_creates_topics_if_client_and_broker_allow() {
     let found = &metadata(&mut client, &[&topic], false)[0];
     assert_eq!((found.error_code, found.partitions.len(), found.topic_id), (3, 0, Uuid::nil()));
     let found = &metadata(&mut client, &[&topic], true)[0];
-    assert_eq!((found.error_code, found.partitions.len()), (0, 1));
+    assert_eq!((found.error_code, found.partitions.len()), (3, 0));
+    wait_for("the topic", || metadata(&mut client, &[&topic], false)[0].partitions.len() == 1);
     assert_eq!(produce(&mut client, &topic, batch(&["v"])).error_code, 0);
     for bad in ["a b", "", ".."] {
         assert_eq!(metadata(&mut client, &[bad], true)[0].error_code, 17, "{bad:?}");
@@ -187,9 +188,10 @@ fn metadata_creates_topics_if_client_and_broker_allow() {
     let topic = unique("auto");
     let asked = vec![MetadataRequestTopic::default().with_name(Some(name(&topic)))];
     let request = MetadataRequest::default().with_topics(Some(asked)).with_allow_auto_topic_creation(true);
-    assert_eq!(client.call(&request, 1).topics[0].error_code, 0);
+    wait_for("the topic", || client.call(&request, 1).topics[0].error_code == 0);
 
     // The offsets topic comes with its own settings.
+    wait_for("the offsets topic", || metadata(&mut client, &["__consumer_offsets"], true)[0].error_code == 0);
     let found = &metadata(&mut client, &["__consumer_offsets"], true)[0];
     assert_eq!((found.error_code, found.is_internal, found.partitions.len()), (0, true, 2));
     // Produce itself creates nothing.

@@ -5,7 +5,8 @@ use crate::harness::client::Client;
 use crate::node::groups::{join_request, stable};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
-    AddOffsetsToTxnRequest, FindCoordinatorRequest, InitProducerIdRequest, MetadataRequest, TransactionalId,
+    AddOffsetsToTxnRequest, DescribeAclsRequest, FindCoordinatorRequest, InitProducerIdRequest, MetadataRequest,
+    TransactionalId,
 };
 
 fn report(node: &Controlled) -> Value {
@@ -37,29 +38,33 @@ fn metadata(client: &mut Client, topic: &str, may_create: bool) -> i16 {
 }
 
 #[test]
-fn the_errors_of_a_first_use_are_marked_until_the_client_succeeds() {
-    let (node, mut client) = strict(&[]);
+fn an_auto_creation_is_explained_until_the_client_retries() {
+    let node = Controlled::with(&[]);
+    let mut client = node.broker.connect();
     metadata(&mut client, "mistyped", false);
     metadata(&mut client, "new", true);
-    client.call(&FindCoordinatorRequest::default().with_key(s("g")), 3);
-    client.call(&InitProducerIdRequest::default().with_transactional_id(None), 4);
     let real: &[&str] = &["UNKNOWN_TOPIC_OR_PARTITION: topic \"mistyped\"", "does not exist"];
-    let marked: [&[&str]; 3] = [
-        &["UNKNOWN_TOPIC_OR_PARTITION (--strict): topic \"new\"", "auto-creation"],
-        &["COORDINATOR_NOT_AVAILABLE (--strict): group \"g\"", "first-coordinator"],
-        &["COORDINATOR_LOAD_IN_PROGRESS (--strict)", "first-producer-id"],
-    ];
-    assert_failed(&node, &[real, marked[0], marked[1], marked[2]]);
+    assert_failed(
+        &node,
+        &[real, &["UNKNOWN_TOPIC_OR_PARTITION (retriable): topic \"new\"", "auto-creates", "KafkaJS"]],
+    );
     wait_for("the topic", || metadata(&mut client, "new", true) == 0);
-    find_coordinator(&mut client, "g");
-    let init = InitProducerIdRequest::default().with_transactional_id(None);
-    wait_for("a producer id", || client.call(&init, 4).error_code == 0);
     assert_failed(&node, &[real]);
 }
 
 #[test]
+fn the_report_names_the_unset_field_of_an_acl_filter() {
+    let node = Controlled::with(&[]);
+    let mut client = node.broker.connect();
+    client.send(&DescribeAclsRequest::default().with_resource_type_filter(1).with_permission_type(1), 3);
+    assert!(client.is_closed());
+    assert_failed(&node, &[&["DescribeAcls lost its connection", "the operation of", "ANY"]]);
+}
+
+#[test]
 fn concurrent_transactions_is_listed_only_until_a_retry_succeeds() {
-    let (node, mut client) = strict(&["transaction.state.log.num.partitions=1"]);
+    let node = Controlled::with(&["transaction.state.log.num.partitions=1"]);
+    let mut client = node.broker.connect();
     let find = FindCoordinatorRequest::default().with_key_type(1).with_key(s("x"));
     wait_for("a coordinator", || client.call(&find, 3).error_code == 0);
     find_coordinator(&mut client, "g");
@@ -71,7 +76,10 @@ fn concurrent_transactions_is_listed_only_until_a_retry_succeeds() {
     let add = add.with_producer_id(producer.producer_id).with_producer_epoch(producer.producer_epoch);
     assert_eq!(client.call(&add, 3).error_code, 0);
     client.call(&init, 4);
-    assert_failed(&node, &[&["InitProducerId failed with CONCURRENT_TRANSACTIONS (--strict)", "abort-at-init"]]);
+    assert_failed(
+        &node,
+        &[&["InitProducerId failed with CONCURRENT_TRANSACTIONS (retriable)", "the previous transaction"]],
+    );
     wait_for("the abort", || client.call(&init, 4).error_code == 0);
     assert_failed(&node, &[]);
 }

@@ -50,11 +50,11 @@ fn clients_cannot_set_topic_settings_that_kafka_does_not_have() {
 
 #[test]
 fn an_unset_acl_field_closes_the_connection() {
-    for (node, closes) in both(&[]).iter().zip([false, true]) {
+    for node in &both(&[]) {
         let filter = DescribeAclsRequest::default().with_resource_type_filter(1).with_operation(1);
-        assert_eq!(node.closes_after(&filter), closes);
+        assert!(node.closes_after(&filter));
         assert!(!node.closes_after(&filter.with_permission_type(1)));
-        assert_eq!(node.closes_after(&CreateAclsRequest::default().with_creations(vec![Default::default()])), closes);
-        assert_eq!(node.closes_after(&DeleteAclsRequest::default().with_filters(vec![Default::default()])), closes);
+        assert!(node.closes_after(&CreateAclsRequest::default().with_creations(vec![Default::default()])));
+        assert!(node.closes_after(&DeleteAclsRequest::default().with_filters(vec![Default::default()])));
     }
 }

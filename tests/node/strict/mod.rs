@@ -1,6 +1,4 @@
 //! `--strict`: each lenient response is replaced by Kafka's, and stays without the option.
 
-mod first_use;
+mod initial_delay;
 mod input;
-mod order;
-mod topic_rules;

@@ -1,9 +1,17 @@
-//! The topic settings of every release of `--as-version`. The `as-version` suite compares some with real brokers.
+//! Which topic settings a node has, also with each release of `--as-version`. The `as-version` suite compares some with
+//! real brokers.
 
+use crate::harness::fixture::*;
+use ottla_broker::boot::Options;
 use ottla_config::dynamic::DynamicConfigs;
+use ottla_config::layers::DEVELOPMENT_VARIABLE;
 use ottla_config::strict::Strictness;
 use ottla_config::{BrokerConfig, Scope, Settings, Sources, TopicOverrides, TopicSettings, describe, table, topic};
 use ottla_protocol::generated::releases::RELEASES;
+use ottla_server::testing::state::as_version;
+
+const NOT_ENOUGH_REPLICAS: i16 = 19;
+const INVALID_CONFIG: i16 = 40;
 
 fn config(release: &'static str, overrides: &[&str]) -> BrokerConfig {
     let sources = Sources {
@@ -13,7 +21,7 @@ fn config(release: &'static str, overrides: &[&str]) -> BrokerConfig {
         port: None,
         default_log_dir: "/unused".to_owned(),
     };
-    BrokerConfig::new(Settings::load(sources).unwrap().with_strictness(Strictness::strict(Some(release)))).unwrap()
+    BrokerConfig::new(Settings::load(sources).unwrap().with_strictness(Strictness::of_release(Some(release)))).unwrap()
 }
 
 fn overrides(pairs: &[(&str, &str)]) -> TopicOverrides {
@@ -67,4 +75,32 @@ fn a_stored_setting_of_a_newer_release_applies_but_cannot_be_set() {
     assert_eq!(topic::validate(&stored, &stored, &defaults, true), Ok(()));
     let error = topic::validate(&TopicOverrides::new(), &stored, &defaults, true).unwrap_err();
     assert_eq!(error.0, "Unknown topic config name: remote.log.copy.disable");
+}
+
+#[test]
+fn an_older_release_has_its_rules_without_strict_mode() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker =
+        Broker::of(Options { as_version: as_version::parse("3.6").unwrap(), ..Broker::options(dir.path(), &[]) });
+    let client = &mut broker.connect();
+    let newer = create_request("t", 1, &[("compression.zstd.level", "5")]);
+    assert_eq!(client.call(&newer, 7).topics[0].error_code, INVALID_CONFIG);
+    create(client, "t", 1, &[("min.insync.replicas", "2")]);
+    let errors = [1, -1].map(|acks| {
+        client.call(&produce_request("t", 0, batch(&["v"]), acks), 9).responses[0].partition_responses[0].error_code
+    });
+    assert_eq!(errors, [0, NOT_ENOUGH_REPLICAS]);
+}
+
+#[test]
+fn a_development_node_has_the_settings_of_schema_validation_only_with_a_registry() {
+    for (is_development, has_registry, error) in [(true, false, INVALID_CONFIG), (true, true, 0), (false, false, 0)] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut options = Broker::options(dir.path(), &[]);
+        options.environment.push((DEVELOPMENT_VARIABLE.into(), is_development.to_string()));
+        options.schema_registry = has_registry.then(|| "0".into());
+        let broker = Broker::of(options);
+        let request = create_request("t", 1, &[("confluent.value.schema.validation", "true")]);
+        assert_eq!(broker.connect().call(&request, 7).topics[0].error_code, error, "{is_development} {has_registry}");
+    }
 }
