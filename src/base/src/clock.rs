@@ -1,6 +1,6 @@
 //! Clocks. State machines receive the time as a [`Now`] with every input, and never read a clock themselves.
 
-use chrono::{DateTime, FixedOffset, Utc};
+use chrono::{DateTime, FixedOffset, Local, Utc};
 use ottla_os::clock::{monotonic, since_epoch};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -117,10 +117,9 @@ impl Clock for SkippingClock {
     }
 }
 
-/// Converts `time` to the local time zone, for display.
+/// Converts `time` to the local time zone, for display. `TZ` overrides that zone, except on Windows.
 pub fn local(time: DateTime<Utc>) -> DateTime<FixedOffset> {
-    let zone = FixedOffset::east_opt(ottla_os::zone::utc_offset_seconds(time.timestamp()));
-    zone.map_or(time.fixed_offset(), |zone| time.with_timezone(&zone))
+    time.with_timezone(&Local).fixed_offset()
 }
 
 /// Formats `time` as the log does, in the local time zone.

@@ -34,7 +34,6 @@ pub mod signal;
 pub mod socket;
 pub mod startup;
 pub mod usage;
-pub mod zone;
 
 #[cfg(target_env = "musl")]
 mod allocator;

@@ -17,4 +17,3 @@ pub mod resolver;
 pub mod signal;
 pub mod socket;
 pub mod usage;
-pub mod zone;

@@ -22,7 +22,6 @@ mod signal_listener;
 pub mod socket;
 pub mod startup;
 pub mod usage;
-pub mod zone;
 
 use std::ffi::OsStr;
 use std::io;

@@ -64,11 +64,7 @@ pub fn thread_cpu_time(id: Clock) -> Option<Duration> {
     (code == STILL_ACTIVE.cast_unsigned()).then(|| duration(*kernel) + duration(*user))
 }
 
-/// Returns `time` in units of 100 ns.
-pub(super) fn ticks(time: FILETIME) -> u64 {
-    (u64::from(time.dwHighDateTime) << 32) | u64::from(time.dwLowDateTime)
-}
-
 fn duration(time: FILETIME) -> Duration {
-    Duration::from_micros(ticks(time) / 10)
+    // The unit is 100 ns.
+    Duration::from_micros(((u64::from(time.dwHighDateTime) << 32) | u64::from(time.dwLowDateTime)) / 10)
 }
