@@ -14,11 +14,13 @@
 //! - A running node: `reconfiguration` (which changes it rejects), [`dynamic`] (what changes), [`describe`]
 //!   (DescribeConfigs).
 //! - [`strict`] has the rules of `--strict`.
+//! - [`address`] parses `HOST:PORT` outside Kafka's settings.
 //!
 //! Pure: files and the environment are handed in. Runs on whatever thread calls it.
 //!
 //! Invariant: a text that a client can see is Kafka's own.
 
+pub mod address;
 pub mod broker_config;
 pub mod def;
 pub mod describe;

@@ -4,6 +4,8 @@
 
 use super::guard::Hosts;
 use hyper::server::conn::http1;
+use ottla_config::address::port_with_optional_host;
+use ottla_config::host_and_port;
 use ottla_net::task::boxed;
 use ottla_net::time;
 use ottla_os::socket::{SocketOptions, connectable, is_port_taken, listen};
@@ -40,19 +42,18 @@ pub struct Bound {
 pub enum BindError {
     #[error("{what} ({set_by}) is {address:?}, but must be PORT or HOST:PORT, with a port from 0 to 65535")]
     InvalidAddress { what: String, set_by: String, address: String },
-    #[error("{what} cannot bind to {host}:{port}: {source}")]
-    Io { what: String, host: String, port: u16, source: io::Error },
+    #[error("{what} cannot bind to {address}: {source}")]
+    Io { what: String, address: String, source: io::Error },
 }
 
 /// Binds `PORT` on loopback, or `HOST:PORT`. For error messages, `what` names the port and `set_by` names its options.
 pub fn bind(address: &str, what: &str, set_by: &str) -> Result<Bound, BindError> {
-    let (given_host, port) = address.rsplit_once(':').map_or((None, address), |(host, port)| (Some(host), port));
-    let host = given_host.unwrap_or("127.0.0.1");
-    let Some(port) = port.parse::<u16>().ok().filter(|_| !host.is_empty()) else {
+    let Some((given_host, port)) = port_with_optional_host(address) else {
         return Err(BindError::InvalidAddress { what: what.into(), set_by: set_by.into(), address: address.into() });
     };
+    let host = given_host.as_deref().unwrap_or("127.0.0.1");
     let bound = || {
-        let sockets = bind_sockets(given_host, port).or_else(|error| {
+        let sockets = bind_sockets(given_host.as_deref(), port).or_else(|error| {
             let Some((address, socket)) = bind_one(host, port, &error) else { return Err(error) };
             tracing::warn!("Cannot bind every address of {what}: {error}. It listens only on {address}.");
             Ok(vec![socket])
@@ -70,8 +71,7 @@ pub fn bind(address: &str, what: &str, set_by: &str) -> Result<Bound, BindError>
     };
     bound().map_err(|error| BindError::Io {
         what: what.into(),
-        host: host.into(),
-        port,
+        address: host_and_port(host, port),
         source: with_remedy(error, set_by),
     })
 }
@@ -91,7 +91,7 @@ fn with_remedy(error: io::Error, set_by: &str) -> io::Error {
 /// Binds all addresses of `host`. Without a host, it binds both loopback addresses without using the resolver.
 fn bind_sockets(host: Option<&str>, port: u16) -> io::Result<Vec<std::net::TcpListener>> {
     let attempt = || match host {
-        Some(host) => bind_host(Some(host.trim_matches(['[', ']'])), port, OPTIONS),
+        Some(host) => bind_host(Some(host), port, OPTIONS),
         None => bind_addresses(vec![(Ipv4Addr::LOCALHOST, port).into(), (Ipv6Addr::LOCALHOST, port).into()], OPTIONS),
     };
     for _ in 0..FREE_PORT_RETRIES {

@@ -7,6 +7,8 @@ use crate::chaos_flags::REPORT_PATH;
 use crate::environment::path_in;
 use ottla_broker::boot::write_ready_file;
 use ottla_broker::seed;
+use ottla_config::address::port_with_optional_host;
+use ottla_config::host_and_port;
 use std::io;
 use std::path::PathBuf;
 
@@ -27,9 +29,8 @@ pub(super) struct FirstPort {
 
 impl FirstPort {
     pub(super) fn parse(text: &str) -> Result<FirstPort, InvalidPort> {
-        let (host, port) = text.rsplit_once(':').map_or((None, text), |(host, port)| (Some(host), port));
-        let port = port.parse().ok().filter(|port| *port <= FIRST_PORT_MAX && host != Some("")).ok_or(InvalidPort)?;
-        Ok(FirstPort { host: host.map(str::to_owned), port })
+        let (host, port) = port_with_optional_host(text).filter(|it| it.1 <= FIRST_PORT_MAX).ok_or(InvalidPort)?;
+        Ok(FirstPort { host, port })
     }
 }
 
@@ -45,7 +46,7 @@ struct Row {
 impl Row {
     fn from(first: Option<FirstPort>, nodes: u16) -> io::Result<Row> {
         let Some(FirstPort { host, port }) = first else { return Ok(Row::default()) };
-        let reserved_on = host.as_deref().unwrap_or("127.0.0.1").trim_matches(['[', ']']);
+        let reserved_on = host.as_deref().unwrap_or("127.0.0.1");
         let held = free_ports(reserved_on, if port == 0 { nodes } else { 0 })?;
         let ports = match port {
             0 => held.iter().map(|it| it.port).collect(),
@@ -56,17 +57,17 @@ impl Row {
 
     fn argument(&self, option: &str, id: u16) -> Option<String> {
         let host = self.host.as_deref().unwrap_or("localhost");
-        self.ports.get(usize::from(id) - 1).map(|port| format!("{option}={host}:{port}"))
+        self.ports.get(usize::from(id) - 1).map(|port| format!("{option}={}", host_and_port(host, port)))
     }
 
     /// Returns the `HOST:PORT` at which this machine reaches each node.
     fn addresses(&self) -> impl Iterator<Item = String> {
         let host = match self.host.as_deref().unwrap_or("127.0.0.1") {
             "0.0.0.0" => "127.0.0.1",
-            "::" | "[::]" | "::1" => "[::1]",
+            "::" => "::1",
             host => host,
         };
-        self.ports.iter().map(move |port| format!("{host}:{port}"))
+        self.ports.iter().map(move |port| host_and_port(host, port))
     }
 
     fn urls(&self, between: &str) -> String {

@@ -6,6 +6,7 @@
 
 use super::{bootstrap, read_state, variable};
 use ottla_broker::boot::{Options, configuration};
+use ottla_config::address::host_with_optional_port;
 use ottla_config::{SecurityProtocol, host_and_port};
 use std::time::{Duration, Instant};
 
@@ -15,7 +16,7 @@ const ZOOKEEPER_MODE_FILE: &str = "/dev/shm/ottla.zookeeper-mode";
 /// The image's `cub kafka-ready` writes the address that it waited for here.
 const AWAITED_FILE: &str = "/dev/shm/ottla.awaited-broker";
 const ZOOKEEPER_NAMES: [&str; 3] = ["zookeeper", "zoo", "zk"];
-const ZOOKEEPER_PORT: &str = "2181";
+const ZOOKEEPER_PORT: u16 = 2181;
 const BROKER_NAMES: [&str; 2] = ["kafka", "broker"];
 /// How long to search for the broker, which may start later than an init container.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
@@ -101,10 +102,10 @@ fn broker_services(zookeeper: &str) -> Vec<String> {
 
 /// Returns whether `connect` names the ZooKeeper that this container's broker was configured with.
 fn is_same_zookeeper(connect: &str, own: &str) -> bool {
-    let is_own = |(host, port): (&str, &str)| {
-        servers(own).any(|(own_host, own_port)| port == own_port && (host == own_host || is_loopback(host)))
+    let is_own = |(host, port): (String, u16)| {
+        servers(own).flatten().any(|(own_host, own_port)| port == own_port && (host == own_host || is_loopback(&host)))
     };
-    chroot(connect) == chroot(own) && servers(connect).any(is_own)
+    chroot(connect) == chroot(own) && servers(connect).flatten().any(is_own)
 }
 
 /// Judges by the names alone whether `broker` is in the cluster of `connect`.
@@ -114,14 +115,16 @@ fn may_belong(connect: &str, broker: &str, is_destructive: bool) -> bool {
         return !are_of_different_clusters(zookeeper, broker);
     }
     // With a chroot or another port, one host may serve several clusters.
-    let is_default = chroot(connect).is_empty() && servers(connect).all(|(_, port)| port == ZOOKEEPER_PORT);
+    let is_default =
+        chroot(connect).is_empty() && servers(connect).all(|it| it.is_some_and(|(_, port)| port == ZOOKEEPER_PORT));
     is_default && broker_services(zookeeper).iter().any(|service| service == broker)
 }
 
-/// Returns the host and port of each server in a ZooKeeper connection string.
-fn servers(connect: &str) -> impl Iterator<Item = (&str, &str)> {
+/// Returns the host and port of each server in a ZooKeeper connection string, or `None` for an invalid one.
+fn servers(connect: &str) -> impl Iterator<Item = Option<(String, u16)>> {
     let list = connect.split_once('/').map_or(connect, |(list, _)| list);
-    list.split(',').map(str::trim).map(|server| server.rsplit_once(':').unwrap_or((server, ZOOKEEPER_PORT)))
+    list.split(',')
+        .map(|server| host_with_optional_port(server.trim()).map(|(host, port)| (host, port.unwrap_or(ZOOKEEPER_PORT))))
 }
 
 fn chroot(connect: &str) -> &str {

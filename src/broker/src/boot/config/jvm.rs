@@ -71,8 +71,8 @@ fn agent(jar: &str, arguments: &str) -> String {
 /// Reads the exporter's `[HOST:]PORT:RULES`. Without a host it listens on every interface.
 fn exporter_address(arguments: &str) -> Option<String> {
     let (address, _rules) = arguments.rsplit_once(':')?;
-    let (host, port) = address.rsplit_once(':').unwrap_or(("0.0.0.0", address));
-    Some(format!("{host}:{}", port.parse::<u16>().ok()?))
+    let (host, port) = ottla_config::address::port_with_optional_host(address)?;
+    Some(ottla_config::host_and_port(host.as_deref().unwrap_or("0.0.0.0"), port))
 }
 
 #[cfg(test)]

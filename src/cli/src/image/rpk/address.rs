@@ -1,6 +1,7 @@
 //! Redpanda's listener addresses: `[NAME://]HOST[:PORT][|AUTHENTICATION]`.
 
 use super::error::Error;
+use ottla_config::address::host_with_optional_port;
 use ottla_config::host_and_port;
 use std::fmt;
 
@@ -30,16 +31,13 @@ impl Address {
             return Err(Error::Security(format!("{source} {text}")));
         }
         let (name, rest) = rest.split_once("://").unwrap_or(("", rest));
-        let (host, port) = match rest.rsplit_once(':').filter(|_| !rest.ends_with(']')) {
-            Some((host, port)) => (host, port.parse().map_err(|_| invalid())?),
-            None => (rest, default_port),
-        };
-        let mut address = Address::wildcard(port);
+        let (host, port) = host_with_optional_port(rest).ok_or_else(invalid)?;
+        let mut address = Address::wildcard(port.unwrap_or(default_port));
         if !name.is_empty() {
             address.name = name.to_uppercase();
         }
         if !host.is_empty() {
-            address.host = host.trim_matches(['[', ']']).to_owned();
+            address.host = host;
         }
         Ok(address)
     }

@@ -141,13 +141,8 @@ fn ask_at(address: SocketAddr, transport: Transport, request: &[u8], limit: Dura
     }
 }
 
-/// Splits the address of a KDC: `host`, `host:port`, `[address]:port` or a bare IPv6 address. Heimdal's prefixes `tcp/`
-/// and `udp/` are ignored.
+/// Splits the address of a KDC, which is `HOST[:PORT]`. Heimdal's prefixes `tcp/` and `udp/` are ignored.
 pub(super) fn host_and_port(kdc: &str) -> Option<(String, u16)> {
     let kdc = kdc.strip_prefix("tcp/").or(kdc.strip_prefix("udp/")).unwrap_or(kdc);
-    let (host, port) = match kdc.rsplit_once(':') {
-        Some((host, port)) if host.ends_with(']') || !host.contains(':') => (host, port.parse().ok()?),
-        _ => (kdc, PORT),
-    };
-    (!host.contains('/')).then(|| (host.trim_matches(['[', ']']).to_owned(), port))
+    ottla_config::address::host_with_optional_port(kdc).map(|(host, port)| (host, port.unwrap_or(PORT)))
 }
