@@ -330,11 +330,14 @@ mod tests {
         };
         let keys = |id: &str| format!("aws_access_key_id = {id}\naws_secret_access_key = s\n");
         let own = format!("[default]\n{}", keys("own"));
-        for text in [format!("\u{feff}{own}"), format!("{own}[other\n{}", keys("other")), own.replace(" =", ":")] {
-            assert_eq!(outcome(&text), "own", "{text}");
+        assert_eq!(outcome(&format!("\u{feff}{own}")), "own");
+        for (text, line) in [(format!("{own}[other\n{}", keys("other")), 4), (own.replace(" =", ":"), 2)] {
+            let why = outcome(&text);
+            assert!(why.starts_with("Err(") && why.contains(&format!("on line {line}: ")), "{why}");
         }
+        assert!(outcome("[default]\naws_access_key_id =\n").contains("it needs both"));
         assert_eq!(["\r", "\r\n"].map(|line_end| outcome(&own.replace('\n', line_end))), ["own"; 2]);
-        assert!(outcome(&String::from_iter(own.chars().flat_map(|letter| [letter, '\0']))).contains("UTF-16"));
+        assert!(outcome(&String::from_iter(own.chars().flat_map(|letter| [letter, '\0']))).contains("UTF-8"));
         assert!(outcome("[default]\nrole-arn = typo\nsource_profile = base").contains("role_arn is not"));
         assert!(outcome("[default]\naws_session_token = t").contains("it needs both"));
     }

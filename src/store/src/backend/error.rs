@@ -25,8 +25,8 @@ pub(super) enum CredentialError {
     ProfileFile { path: String, error: io::Error },
 
     // The content is invalid, which is permanent until someone corrects it.
-    #[error("{path} contains NUL bytes, as UTF-16 does. Save it as UTF-8")]
-    ProfileEncoding { path: String },
+    #[error("{path}: {why}")]
+    InvalidProfileFile { path: String, why: String },
     #[error("it cannot be parsed as {expected}")]
     WrongFormat { expected: &'static str },
     #[error("{0} is missing")]

@@ -9,9 +9,12 @@
 use super::error::CredentialError;
 use super::{Environment, variable};
 use async_trait::async_trait;
+use aws_config::profile::{self, Profile as Section};
+use aws_runtime::env_config::file::{EnvConfigFileKind, EnvConfigFiles};
+use futures_util::FutureExt;
 use object_store::CredentialProvider;
 use object_store::aws::AwsCredential;
-use std::collections::BTreeMap;
+use std::error::Error;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
@@ -81,7 +84,7 @@ impl Profile {
 
     /// Returns a setting, even if the profile has no usable credentials.
     pub(super) fn get(&self, key: &str) -> Option<String> {
-        self.values().ok()?.remove(key)
+        value(&self.sections().ok()?, key)
     }
 
     /// Returns the credentials, or `None` if the profile has none or is a missing default profile.
@@ -90,12 +93,13 @@ impl Profile {
         for File { path, .. } in self.files.iter().flatten().filter(|file| file.is_named) {
             std::fs::metadata(path).map_err(|error| CredentialError::ProfileFile { path: path.clone(), error })?;
         }
-        let values = self.values()?;
-        if values.is_empty() && self.is_named {
+        let sections = self.sections()?;
+        let empty = Section::new(&self.name, Default::default());
+        if self.is_named && sections.iter().all(|section| *section == empty) {
             return Err(CredentialError::NoProfile);
         }
-        let get = |key: &str| values.get(key).cloned();
-        let has_any = |keys: &[&str]| keys.iter().any(|key| values.contains_key(*key));
+        let get = |key: &str| value(&sections, key);
+        let has_any = |keys: &[&str]| keys.iter().any(|key| get(key).is_some());
         let login = if let (Some(role), Some(token_file)) = (get("role_arn"), get("web_identity_token_file")) {
             ProfileCredentials::WebIdentity(WebIdentity { role, token_file, session: get("role_session_name") })
         } else if has_any(&BEFORE_KEYS) {
@@ -104,7 +108,7 @@ impl Profile {
             ProfileCredentials::Keys(AwsCredential { key_id, secret_key, token: get("aws_session_token") })
         } else if has_any(&["login_session"]) {
             return Err(CredentialError::UnsupportedConsoleLogin);
-        } else if has_any(&OF_KEYS) {
+        } else if sections.iter().any(|section| OF_KEYS.iter().any(|key| section.get(key).is_some())) {
             return Err(CredentialError::IncompleteProfileKeys);
         } else if has_any(&PARTIAL) {
             ProfileCredentials::Indirect
@@ -121,12 +125,11 @@ impl Profile {
         let read = |file: &Option<File>| {
             let Some(File { path, is_named }) = file else { return Ok(String::new()) };
             match ottla_security::read_file(path) {
-                // UTF-16, a byte order mark or a lone carriage return would hide profiles, and select another identity.
-                Ok(bytes) if bytes.contains(&0) => Err(CredentialError::ProfileEncoding { path: path.clone() }),
-                Ok(bytes) => {
-                    let text = String::from_utf8_lossy(&bytes);
-                    Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n"))
-                }
+                Ok(bytes) => match ottla_base::text::decode(&bytes) {
+                    // After a comment, lone carriage returns would hide profiles, and select another identity.
+                    Ok(text) => Ok(text.replace("\r\n", "\n").replace('\r', "\n")),
+                    Err(why) => Err(CredentialError::InvalidProfileFile { path: path.clone(), why: why.to_string() }),
+                },
                 // Ignore unreadable files that nobody asked for, because a service often runs with the HOME of another
                 // user.
                 Err(error) if error.kind() == ErrorKind::NotFound || !(self.is_named || *is_named) => Ok(String::new()),
@@ -136,9 +139,31 @@ impl Profile {
         Ok([read(&self.files[0])?, read(&self.files[1])?])
     }
 
-    fn values(&self) -> Result<BTreeMap<String, String>, CredentialError> {
-        Ok(self.texts()?.iter().flat_map(|text| section(text, &self.name)).collect())
+    /// Returns the profile's sections, that of the config file first. The files are parsed one by one, so that an error
+    /// names its file.
+    fn sections(&self) -> Result<Vec<Section>, CredentialError> {
+        let kinds = [EnvConfigFileKind::Config, EnvConfigFileKind::Credentials];
+        let mut sections = Vec::new();
+        for ((text, kind), file) in self.texts()?.into_iter().zip(kinds).zip(&self.files) {
+            let Some(File { path, .. }) = file else { continue };
+            let files = EnvConfigFiles::builder().with_contents(kind, text).build();
+            let load = || profile::load(&Default::default(), &Default::default(), &files, None).now_or_never();
+            // The library's warnings quote the file, which has secrets. Its errors do not.
+            let loaded = tracing::dispatcher::with_default(&tracing::Dispatch::none(), load);
+            let all = loaded.expect("text in memory is parsed without waiting").map_err(|error| {
+                let why = error.source().unwrap_or(&error).to_string();
+                let why = Vec::from_iter(why.split_whitespace()).join(" ");
+                CredentialError::InvalidProfileFile { path: path.clone(), why }
+            })?;
+            sections.extend(all.get_profile(&self.name).cloned());
+        }
+        Ok(sections)
     }
+}
+
+/// Returns a setting that is not empty. The credentials file overrides the config file.
+fn value(sections: &[Section], key: &str) -> Option<String> {
+    sections.iter().rev().find_map(|section| section.get(key).filter(|value| !value.is_empty())).map(str::to_owned)
 }
 
 /// The files are read for each request, because other programs renew the keys in them.
@@ -154,31 +179,4 @@ impl CredentialProvider for Profile {
         };
         Err(object_store::Error::Generic { store: "S3", source: format!("the profile {}: {why}", self.name).into() })
     }
-}
-
-/// Returns the properties below `[name]` or `[profile name]`, without the nested ones of a service. As in the AWS CLI,
-/// a colon can replace the equals sign.
-fn section(text: &str, name: &str) -> BTreeMap<String, String> {
-    let mut values = BTreeMap::new();
-    let mut is_wanted = false;
-    let mut is_nested = false;
-    for line in text.lines().filter(|line| !line.trim_start().starts_with(['#', ';'])) {
-        if let Some(rest) = line.trim_start().strip_prefix('[') {
-            // A header without its `]` also ends the previous profile, which would otherwise get the keys below it.
-            let header = rest.split_once(']').map_or(rest, |(header, _)| header);
-            is_wanted = header.trim().trim_start_matches("profile ").trim() == name;
-            is_nested = false;
-        } else if let Some((key, value)) = line.split_once(['=', ':']) {
-            if is_nested && line.starts_with([' ', '\t']) {
-                continue;
-            }
-            // No value that is used here has a space, so what follows one is a comment.
-            let value = value.split_whitespace().next();
-            is_nested = value.is_none();
-            if let Some(value) = value.filter(|_| is_wanted) {
-                values.insert(key.trim().to_ascii_lowercase(), value.to_owned());
-            }
-        }
-    }
-    values
 }
