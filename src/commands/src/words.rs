@@ -8,11 +8,7 @@ pub(crate) use ottla_base::words::counted;
 const NAMES_MAX: usize = 3;
 
 pub(crate) fn bytes(count: u64) -> String {
-    let units = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
-    match count.checked_ilog(1024).unwrap_or(0) {
-        0 => format!("{count} B"),
-        power => format!("{:.1} {}", count as f64 / 1024_f64.powi(power as i32), units[power as usize - 1]),
-    }
+    bytesize::ByteSize(count).to_string()
 }
 
 /// Formats a shortened list, as in `a, b, c and 7 more`.

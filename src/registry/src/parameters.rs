@@ -59,9 +59,8 @@ impl Parameters {
             all.strictness = Strictness::strict(None);
         }
         // Iterate backwards, so that the first value of a repeated parameter wins.
-        for pair in query.rsplit('&').filter(|pair| !pair.is_empty()) {
-            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            all.set(&decoded(name)?, decoded(&value.replace('+', " "))?)?;
+        for (name, value) in Vec::from_iter(form_urlencoded::parse(query.as_bytes())).into_iter().rev() {
+            all.set(&name, value.into_owned())?;
         }
         let in_base = |text: &str| if text.starts_with(ANY) { text.to_owned() } else { names::within(base, text) };
         all.subject = in_base(&all.subject);

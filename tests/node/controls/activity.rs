@@ -24,6 +24,7 @@ fn activity_can_be_limited_to_a_mark_or_a_topic_and_a_reset_forgets_it() {
     assert_eq!([each(&since, "written"), each(&since, "unread")], [json!([2]), json!([1])]);
     assert_eq!(since[0]["readers"][0]["partitions"], json!([{ "partition": 0, "from": 2, "to": 3 }]));
     assert_eq!(each(&topics(&node, "?topic=t"), "written"), json!([4]));
+    assert_eq!(each(&topics(&node, "?topic=%74"), "written"), json!([4]));
     for query in ["since=yesterday", "group=g"] {
         assert_eq!(node.send("GET", &format!("/activity?{query}"), "").0, 400);
     }

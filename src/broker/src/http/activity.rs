@@ -13,11 +13,11 @@ use ottla_server::node::Node;
 use serde_json::json;
 use std::sync::Arc;
 
-/// Responds to a GET. Neither a mark nor a topic name has characters that a URL must encode.
+/// Responds to a GET.
 pub(super) async fn get(node: &Arc<Node>, user: &User, query: &str) -> HttpResult {
     let (mut since, mut topic) = (None, None);
-    for parameter in query.split('&').filter(|it| !it.is_empty()) {
-        match parameter.split_once('=').unwrap_or((parameter, "")) {
+    for (name, value) in form_urlencoded::parse(query.as_bytes()) {
+        match (&*name, value) {
             ("since", mark) => {
                 let invalid =
                     |_| Rejection::bad(format!("since is {mark:?}, but must be a mark from POST /control/mark"));
@@ -27,7 +27,7 @@ pub(super) async fn get(node: &Arc<Node>, user: &User, query: &str) -> HttpResul
             (name, _) => return Err(Rejection::bad(format!("unknown parameter {name:?}. Use since or topic"))),
         }
     }
-    list(node, user, since, topic).await
+    list(node, user, since, topic.as_deref()).await
 }
 
 /// Returns the activity since a mark, or else since startup or the last reset.

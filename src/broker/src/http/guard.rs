@@ -58,7 +58,7 @@ impl Hosts {
         self.listed = names_in(hosts).collect();
         self.allow(hosts);
         // A reverse proxy may forward the origin's name in `Host`.
-        self.names.extend(self.origins.iter().map(|origin| normalized(&origin.host)));
+        self.names.extend(self.origins.iter().map(|origin| normalized(origin.host())));
         Ok(())
     }
 
@@ -146,7 +146,7 @@ impl Hosts {
         // A reverse proxy may replace `Host`, but the browser still reports that the page has called its own origin.
         let is_proxied = |origin: &str| {
             headers.get(FETCH_SITE).is_some_and(|site| site == "same-origin")
-                && Origin::parse(origin).is_some_and(|origin| self.listed.contains(&normalized(&origin.host)))
+                && Origin::parse(origin).is_some_and(|origin| self.listed.contains(&normalized(origin.host())))
         };
         match headers.get_all(ORIGIN).iter().map(text).find(|origin| !matches_host(origin) && !is_proxied(origin)) {
             Some(origin) => Err(Rejection::forbidden(format!(

@@ -4,8 +4,8 @@
 
 use super::message::{self, Response};
 use hyper::header::{self, HeaderValue};
-use hyper::http::uri::Authority;
 use hyper::{HeaderMap, Method, Request, StatusCode};
+use ottla_security::http::Url;
 
 /// Lists the trusted origins, separated by commas.
 pub const ORIGINS_VARIABLE: &str = "OTTLA_HTTP_ORIGINS";
@@ -22,11 +22,7 @@ pub struct InvalidOrigin {
 
 /// A scheme, host and port (RFC 6454). Different spellings of one origin compare equal.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Origin {
-    is_https: bool,
-    pub host: String,
-    port: u16,
-}
+pub(crate) struct Origin(Url);
 
 impl Origin {
     pub(crate) fn parse_list(list: &str) -> Result<Vec<Origin>, InvalidOrigin> {
@@ -36,19 +32,13 @@ impl Origin {
 
     /// Parses an origin. A trailing slash is accepted, because a URL copied from a browser has one.
     pub(crate) fn parse(text: &str) -> Option<Origin> {
-        let text = text.strip_suffix('/').unwrap_or(text).to_ascii_lowercase();
-        let (is_https, default_port, rest) = match text.split_once("://")? {
-            ("http", rest) => (false, 80, rest),
-            ("https", rest) => (true, 443, rest),
-            _ => return None,
-        };
-        let host = rest.parse::<Authority>().ok()?.host().to_owned();
-        let port = match rest.strip_prefix(&host)? {
-            "" => default_port,
-            port => port.strip_prefix(':')?.parse().ok()?,
-        };
-        let is_valid = |letter: char| letter.is_ascii_alphanumeric() || "-._[:]".contains(letter);
-        (!host.is_empty() && host.chars().all(is_valid)).then_some(Origin { is_https, host, port })
+        let url = Url::parse(text).ok().filter(|url| ["http", "https"].contains(&url.scheme()))?;
+        let is_bare = url.as_str() == url.origin().ascii_serialization() + "/";
+        (is_bare && !url.as_str().contains('*')).then_some(Origin(url))
+    }
+
+    pub(crate) fn host(&self) -> &str {
+        self.0.host_str().unwrap_or_default()
     }
 }
 
@@ -85,7 +75,7 @@ mod tests {
 
     #[test]
     fn case_a_default_port_and_a_trailing_slash_do_not_change_an_origin() {
-        let listed = Origin::parse_list(" HTTPS://Ui.Test:443/, http://[::1]:80,").unwrap();
+        let listed = Origin::parse_list(" HTTPS://Ui.Test:443/, http://[0::1]:80,").unwrap();
         assert_eq!(listed, ["https://ui.test", "http://[::1]"].map(|text| Origin::parse(text).unwrap()));
     }
 

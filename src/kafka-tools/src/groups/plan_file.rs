@@ -96,8 +96,12 @@ fn offsets(rows: Vec<Row>) -> Offsets {
 /// Parses the file and returns the rows for `group`. The first line determines whether all lines have a group column.
 /// Otherwise the typo `orders,1,1,700` would be read as a line for the group `orders`.
 fn rows(text: &str, path: &str, group: &str, may_omit_group: bool) -> Result<Vec<Row>, Exception> {
-    let lines = text.lines().flat_map(|line| line.split('\r')).zip(1..);
-    let rows = lines.map(|(line, number)| (fields(line), line, number));
+    // The reader skips empty lines without counting them, so they are removed first.
+    let lines = text.lines().flat_map(|line| line.split('\r')).zip(1..).filter(|(line, _)| !line.is_empty());
+    let csv = jdk::join(lines.clone().map(|(line, _)| line), "\n");
+    let records =
+        csv::ReaderBuilder::new().has_headers(false).flexible(true).from_reader(csv.as_bytes()).into_records();
+    let rows = records.flatten().zip(lines).map(|(record, (line, number))| (fields(&record), line, number));
     let mut rows = rows.filter(|(fields, ..)| !fields.is_empty()).peekable();
     let omits_group = may_omit_group && rows.peek().is_some_and(|(fields, ..)| fields.len() == 3);
     let form = if omits_group { "TOPIC,PARTITION,OFFSET" } else { "GROUP,TOPIC,PARTITION,OFFSET" };
@@ -121,15 +125,9 @@ fn rows(text: &str, path: &str, group: &str, may_omit_group: bool) -> Result<Vec
     Ok(plan)
 }
 
-/// Splits a line into fields, and drops the trailing empty ones that spreadsheets add.
-fn fields(line: &str) -> Vec<String> {
-    let mut in_quotes = false;
-    let fields = line.split(|c| {
-        in_quotes ^= c == '"';
-        c == ',' && !in_quotes
-    });
-    let unquoted = |field: &str| Some(field.strip_prefix('"')?.strip_suffix('"')?.replace("\"\"", "\""));
-    let mut fields = Vec::from_iter(fields.map(|field| unquoted(field).unwrap_or_else(|| field.to_owned())));
+/// Drops the trailing empty fields that spreadsheets add.
+fn fields(record: &csv::StringRecord) -> Vec<String> {
+    let mut fields = Vec::from_iter(record.iter().map(str::to_owned));
     while fields.pop_if(|field| field.trim().is_empty()).is_some() {}
     fields
 }
@@ -171,6 +169,14 @@ mod tests {
                 "Line 5 of plan.csv names partition 2 of \"orders\", whose last is 1.",
             ]
         );
+    }
+
+    #[test]
+    fn quoted_fields_are_read_as_they_are_written() {
+        let group = "a,\"b\"";
+        let offsets = parse(&format!("{},\"t\",0,5\n", quoted(group)), "plan.csv", group, false);
+        assert_eq!(offsets.ok().map(|offsets| offsets.len()), Some(1));
+        assert!(plan("t,0,5\n\nt,1,\"7\nt,2,9\n").unwrap_err().starts_with("Line 3 of"));
     }
 
     #[test]

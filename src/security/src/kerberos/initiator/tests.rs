@@ -702,20 +702,22 @@ fn srv_response(query: &[u8]) -> Vec<u8> {
 
 #[test]
 fn kdcs_are_found_by_srv_records() {
-    let server = serve(|query| [&query[..2], &[0x83, 0x80]].concat(), 2, srv_response);
+    let server = serve(|query| [&query[..2], &[0x83, 0x80], &query[4..]].concat(), 2, srv_response);
     let found = dns::kdcs("A.TEST", &[server], Duration::from_secs(120));
     assert_eq!(found, [("a.A.TEST".into(), 88), ("b.A.TEST".into(), 88)]);
-    assert_eq!(dns::query([0, 0], "a..b"), None);
+    assert!(dns::query("a..b").is_none());
 }
 
 #[test]
 fn fuzz_dns_responses() {
-    let query = dns::query([1, 2], "_kerberos._udp.A.TEST").unwrap();
+    let mut query = dns::query("_kerberos._udp.A.TEST").unwrap();
+    query.metadata.id = 258;
     cases("SRV records", 5_000, |rng| {
-        let mut response = srv_response(&query);
+        let mut response = srv_response(&query.to_vec().unwrap());
         mutate(rng, &mut response, &[0xc0, 39, 0xc0, 12, 63]);
         let found = dns::targets(&query, &response).unwrap_or_default();
-        assert!(found.iter().all(|(host, _)| (1..=255).contains(&host.len())));
+        // A name has up to 255 bytes, and an escaped byte takes four characters.
+        assert!(found.iter().all(|(host, _)| (1..=4 * 255).contains(&host.len())));
     });
 }
 

@@ -8,6 +8,7 @@
 mod signature;
 
 use super::{Mechanism, oauthbearer};
+use crate::http::Url;
 use crate::{Keys, Result};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -97,12 +98,16 @@ impl Login {
     pub(super) fn first(&self, host: &str, wall_ms: i64) -> std::result::Result<String, String> {
         let (of_host, configured) = (region_in(host), self.source.region().map(str::to_owned));
         let no_region = || format!("The host name {host} contains no AWS region. Set AWS_REGION");
+        let presign = |host: &str, region: &str| {
+            signature::presign(self.source.key(), host, region, wall_ms)
+                .map_err(|why| format!("Cannot sign the login: {why}"))
+        };
         // The two mechanisms of AWS's library differ in which region they prefer.
         match self.format {
             Format::Json => {
                 let region = of_host.or(configured).ok_or_else(no_region)?;
                 let mut message = json!({"version": VERSION, "host": host, "user-agent": USER_AGENT});
-                for (name, value) in signature::presign(&self.source.key(), host, &region, wall_ms) {
+                for (name, value) in presign(host, &region)? {
                     message[name.to_ascii_lowercase()] = value.into();
                 }
                 Ok(message.to_string())
@@ -110,10 +115,11 @@ impl Login {
             Format::Bearer => {
                 let region = configured.or(of_host).ok_or_else(no_region)?;
                 let host = format!("kafka.{region}.amazonaws.com");
-                let mut parameters = signature::presign(&self.source.key(), &host, &region, wall_ms);
+                let mut parameters = presign(&host, &region)?;
                 parameters.push(("User-Agent", USER_AGENT.to_owned()));
-                let url = format!("https://{host}/?{}", signature::query(&parameters));
-                Ok(oauthbearer::first(&URL_SAFE_NO_PAD.encode(url), ""))
+                let url = Url::parse_with_params(&format!("https://{host}/"), parameters)
+                    .map_err(|_| format!("{region:?} is not an AWS region. Set AWS_REGION"))?;
+                Ok(oauthbearer::first(&URL_SAFE_NO_PAD.encode(url.as_str()), ""))
             }
         }
     }
