@@ -211,7 +211,7 @@ impl Controls {
         let url = self.running_url().ok_or_else(|| Error("no broker runs that could take a test control".into()))?;
         let login = lock(&self.login).clone();
         let timeout = 2 * PATIENCE + if ["wait", "records"].contains(&control) { WAIT_MAX } else { Duration::ZERO };
-        let (status, answer) = http::call(url, method, &format!("/control/{control}"), login.as_deref(), body, timeout)
+        let (status, answer) = http::call(&format!("{url}/control/{control}"), method, login.as_deref(), body, timeout)
             .map_err(|error| Error(format!("{url} did not answer a test control: {error}")))?;
         match status {
             200 => Ok(answer),

@@ -1,35 +1,24 @@
-//! One JSON request to an admin listener.
-//!
-//! It speaks HTTP/1.0, whose response is not chunked and ends with the connection. So the crate needs no HTTP client,
-//! whose build would take longer than most test runs, and no proxy of the environment gets in the way.
+//! One JSON request to an admin listener. No proxy of the environment gets in the way.
 
-use crate::base64;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::Value;
-use std::io::{self, Read, Write};
-use std::net::TcpStream;
 use std::time::Duration;
 
 /// Returns the status and the body, which is a string if it is not JSON. `login` is `user:password`.
 pub(crate) fn call(
     url: &str,
     method: &str,
-    path: &str,
     login: Option<&str>,
     body: Option<Value>,
     timeout: Duration,
-) -> io::Result<(u16, Value)> {
-    let host = url.trim_start_matches("http://");
-    let body = body.map(|body| body.to_string()).unwrap_or_default();
-    let mut head = format!("{method} {path} HTTP/1.0\r\nHost: {host}\r\nContent-Length: {}\r\n", body.len());
+) -> Result<(u16, Value), ureq::Error> {
+    let config = ureq::Agent::config_builder().proxy(None).http_status_as_error(false).timeout_global(Some(timeout));
+    let mut request = ureq::http::Request::builder().method(method).uri(url);
     if let Some(login) = login {
-        head += &format!("Authorization: Basic {}\r\n", base64::encode(login.as_bytes()));
+        request = request.header("Authorization", format!("Basic {}", BASE64_STANDARD.encode(login)));
     }
-    let mut stream = TcpStream::connect(host)?;
-    stream.set_read_timeout(Some(timeout))?;
-    stream.write_all(format!("{head}\r\n{body}").as_bytes())?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    let (head, body) = answer.split_once("\r\n\r\n").ok_or(io::ErrorKind::UnexpectedEof)?;
-    let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).ok_or(io::ErrorKind::InvalidData)?;
-    Ok((status, serde_json::from_str(body).unwrap_or_else(|_| body.trim().into())))
+    let request = request.body(body.map(|body| body.to_string()).unwrap_or_default())?;
+    let (head, body) = config.build().new_agent().run(request)?.into_parts();
+    let body = std::io::read_to_string(body.into_reader())?;
+    Ok((head.status.as_u16(), serde_json::from_str(&body).unwrap_or_else(|_| body.trim().into())))
 }

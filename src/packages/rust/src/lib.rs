@@ -17,7 +17,6 @@
 #![forbid(unsafe_code)]
 #![warn(missing_debug_implementations, missing_docs)]
 
-mod base64;
 mod broker;
 mod chaos;
 mod cluster;

@@ -1,7 +1,7 @@
 //! The arguments of the controls `produce` and `records`, which encode keys and headers in the same way.
 
-use crate::base64;
 use crate::controls::milliseconds;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ impl From<&str> for Payload {
 
 impl From<&[u8]> for Payload {
     fn from(bytes: &[u8]) -> Payload {
-        Payload(Some((base64::encode(bytes), "base64")))
+        Payload(Some((BASE64_STANDARD.encode(bytes), "base64")))
     }
 }
 
@@ -164,7 +164,7 @@ impl Body {
     }
 
     fn with_header(mut self, name: &str, value: Option<&[u8]>) -> Body {
-        self.headers.push(json!([name, value.map(|bytes| json!({"base64": base64::encode(bytes)}))]));
+        self.headers.push(json!([name, value.map(|bytes| json!({"base64": BASE64_STANDARD.encode(bytes)}))]));
         self
     }
 

@@ -1,6 +1,7 @@
 //! The results of the controls `records` and `produce`.
 
-use crate::{Error, Result, base64, exact};
+use crate::{Error, Result, exact};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::Value;
 use std::borrow::Cow;
 use std::fmt;
@@ -134,7 +135,7 @@ impl Data {
         if data.is_null() {
             return Ok(None);
         }
-        let bytes = data["base64"].as_str().and_then(base64::decode).ok_or(InvalidBase64)?;
+        let bytes = data["base64"].as_str().and_then(|text| BASE64_STANDARD.decode(text).ok()).ok_or(InvalidBase64)?;
         let text = |name: &str| data[name].as_str().map(str::to_owned);
         Ok(Some(Data { bytes, json: text("json"), decode_error: text("decode_error") }))
     }
