@@ -8,6 +8,7 @@ use super::mask::{self, Encoding, MaskAll, MaskError, Masked, Masker, Part, Repl
 use super::options::{Options, TopicPattern};
 use super::progress::note;
 use super::schemas::{framing, is_plausible};
+use super::secret::read_secret;
 use crate::doctor::text::{option, printable};
 use crate::words::{counted, some_of};
 use ottla_client::Error;
@@ -15,11 +16,7 @@ use ottla_client::consumer::ConsumerRecord;
 use ottla_kafka_tools::console::schemas::Schema;
 use ottla_record::schema_id::{Framing, Side};
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, Read};
-use std::path::Path;
 
-const SECRET_BYTES_MAX: u64 = 64 << 10;
 /// If more topics need `--repartition`, they share one warning, and their own are only in [`DETAILS_FILE`].
 const MISPLACED_PRINTED_MAX: usize = 2;
 const DETAILS_FILE: &str = "masking.txt";
@@ -251,15 +248,6 @@ fn encoding<'a>((schema, framing): (&'a Schema, Framing<'a>)) -> Encoding<'a> {
         Schema::Json(schema) => mask::Schema::Json(schema),
     };
     Encoding { schema, prefix_bytes: framing.prefix_bytes, header_indexes: framing.indexes }
-}
-
-fn read_secret(path: &Path) -> io::Result<Vec<u8>> {
-    let mut secret = Vec::new();
-    if File::open(path)?.take(SECRET_BYTES_MAX + 1).read_to_end(&mut secret)? as u64 > SECRET_BYTES_MAX {
-        return Err(io::Error::other(format!("it has more than {SECRET_BYTES_MAX} bytes")));
-    }
-    // An editor may add or convert the final line break, which must not change the pseudonyms.
-    Ok(secret.trim_ascii_end().to_vec())
 }
 
 #[cfg(test)]

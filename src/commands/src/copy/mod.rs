@@ -34,6 +34,7 @@ mod progress;
 mod reader;
 mod repartition;
 mod schemas;
+mod secret;
 mod seed;
 mod settings;
 mod spool;
