@@ -19,7 +19,9 @@ pub struct NotText {
 pub enum Cause {
     #[error("is not valid {encoding}: save the file as UTF-8")]
     Malformed { encoding: &'static str },
-    #[error("has a NUL byte, as in UTF-16 without a byte-order mark, or in UTF-32: save the file as UTF-8")]
+    #[error(
+        "has a NUL byte, so the file is binary, UTF-32, or UTF-16 without a byte-order mark: save it as UTF-8 text"
+    )]
     Nul,
 }
 

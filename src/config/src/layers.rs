@@ -15,8 +15,6 @@ use std::fmt;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-const SETS_NOTHING: &str = "sets nothing";
-
 /// What a node without a configuration file needs in order to start. The caller adds `log.dirs`.
 pub(crate) const WITHOUT_FILE: &[(&str, &str)] = &[
     ("process.roles", "broker,controller"),
@@ -148,7 +146,7 @@ pub struct Settings {
     unread_variables: Vec<String>,
     /// Keys that the file sets twice, each with the place of the value that is overridden.
     superseded: Vec<(String, Origin)>,
-    /// A hint that the file was not read as intended: it has a byte order mark, is UTF-16, or sets nothing.
+    /// A hint that the file sets nothing, so it may be the wrong one.
     pub(super) file_hint: Option<String>,
     /// Whether errors contain only Kafka's message. See [`Settings::without_places`].
     omits_error_details: bool,
@@ -316,16 +314,10 @@ impl Settings {
         self.unread_variables.iter().map(String::as_str)
     }
 
-    /// Whether the file's encoding hides some of its settings.
-    pub(super) fn is_misread(&self) -> bool {
-        self.file_hint.as_ref().is_some_and(|file_hint| !file_hint.ends_with(SETS_NOTHING))
-    }
-
     fn read_file(&mut self, path: PathBuf, bytes: &[u8]) -> Result<(), ConfigError> {
         let read = properties::parse(bytes)
             .map_err(|error| ConfigError(format!("{} is not a properties file: {error}", path.display())))?;
-        let file_hint = properties::doubt(bytes).or(read.is_empty().then_some(SETS_NOTHING));
-        self.file_hint = file_hint.map(|file_hint| format!("{} {file_hint}", path.display()));
+        self.file_hint = read.is_empty().then(|| format!("{} sets nothing", path.display()));
         for Property { line, key, value } in read {
             let former = self.get(&key).filter(|former| former.value != value).map(|former| former.origin.clone());
             self.superseded.extend(former.map(|origin| (key.clone(), origin)));

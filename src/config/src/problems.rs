@@ -39,11 +39,6 @@ impl BrokerConfig {
 }
 
 fn report(first: String, settings: &Settings) -> String {
-    // If the encoding is wrong, settings that look missing may be in the file. Suggest no values that would replace
-    // them.
-    if settings.is_misread() {
-        return first;
-    }
     let completion = first_file::completion(settings);
     let mut problems = Vec::new();
     if let Some(Completion { missing, .. }) = &completion {
@@ -164,12 +159,6 @@ To use the file for a single node, set these, in place of any earlier values:
   transaction.state.log.min.isr=1
 ";
         assert_eq!(rejection("broker.id=0\nzookeeper.connect=localhost:2181\n"), expected);
-    }
-
-    #[test]
-    fn a_file_with_a_byte_order_mark_gets_no_suggested_settings() {
-        let message = rejection("\u{feff}process.roles=broker\nnode.id=1\ncontroller.listener.names=C\n");
-        assert!(message.ends_with("save it without one)"), "{message}");
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! Properties files, read as `java.util.Properties` reads them: bytes are Latin-1, a comment is skipped before anything
 //! in it can be an escape, a line that ends in a backslash continues on the next, and `\uXXXX` are UTF-16 units, two of
-//! which may be one character.
+//! which may be one character. Unlike in Java, a byte-order mark selects another encoding.
 
+use ottla_base::text;
 use ottla_os::locations::HAS_DRIVES;
 
 /// The last words of the keys whose values are paths.
@@ -20,7 +21,7 @@ pub struct Property {
 /// without four hexadecimal digits outside of comments. On Windows it also fails on a path with single backslashes,
 /// which Java would silently turn into another path.
 pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, String> {
-    parse_characters(&bytes.iter().map(|byte| char::from(*byte)).collect::<Vec<_>>(), HAS_DRIVES)
+    parse_text(&text::decode_or_latin1(bytes).map_err(|error| error.to_string())?)
 }
 
 /// As [`parse`], where Java reads characters and not bytes.
@@ -64,16 +65,6 @@ fn has_unescaped_path(key: &[char], value: &[char]) -> bool {
         at += if value[at] == '\\' { 2 } else { 1 };
     }
     false
-}
-
-/// Describes invisible bytes at the start of a file, such as a byte order mark, which Java takes for a part of the
-/// first key.
-pub(crate) fn doubt(bytes: &[u8]) -> Option<&'static str> {
-    match bytes {
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Some("is UTF-16: save it as UTF-8"),
-        [0xef, 0xbb, 0xbf, ..] => Some("begins with a byte-order mark: save it without one"),
-        _ => None,
-    }
 }
 
 /// Escapes a value for a properties file. The result is ASCII, so it is valid in both Latin-1 and UTF-8.

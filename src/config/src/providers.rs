@@ -11,6 +11,7 @@
 use super::layers::{Origin, Settings};
 use super::properties;
 use super::value::ConfigError;
+use ottla_base::text;
 use ottla_java::pattern::Pattern;
 use ottla_os::environment::{is_same_name, stored_name};
 use ottla_os::locations::HAS_DRIVES;
@@ -282,25 +283,21 @@ impl Provider {
                 Some(file) => {
                     let failed = || ConfigError(format!("Could not read properties from file {path}"));
                     let bytes = places.read(&file).map_err(|_| failed())?;
-                    if bytes.starts_with(&[0xff, 0xfe]) {
-                        return Err(ConfigError(format!("{}: it is UTF-16. Save it as UTF-8", failed())));
-                    }
                     // This provider reads UTF-8, whereas a broker's own file is Latin-1.
-                    let text = String::from_utf8_lossy(&bytes);
+                    let text = text::decode(&bytes).map_err(|error| ConfigError(format!("{}: {error}", failed())))?;
                     // The parser's error quotes the file, which has secrets, and this error may go to a client.
                     let hint = if HAS_DRIVES { ": double each backslash, or use forward slashes in paths" } else { "" };
-                    let properties = properties::parse_text(text.trim_start_matches('\u{feff}'))
-                        .map_err(|_| ConfigError(format!("{}{hint}", failed())))?;
+                    let properties =
+                        properties::parse_text(&text).map_err(|_| ConfigError(format!("{}{hint}", failed())))?;
                     Ok(properties.into_iter().rfind(|property| property.key == key).map(|property| property.value))
                 }
             },
             Provider::Directory(allowed) => match allowed.path(path, places) {
                 Some(dir) if is_file_name(key) && places.real_path(&dir.join(key)).is_some() => {
                     let file = dir.join(key);
-                    let read = places.read(&file).ok().and_then(|bytes| String::from_utf8(bytes).ok());
-                    read.map(Some).ok_or_else(|| {
-                        ConfigError(format!("Could not read file {} for property {key}", file.display()))
-                    })
+                    let failed = format!("Could not read file {} for property {key}", file.display());
+                    let bytes = places.read(&file).map_err(|_| ConfigError(failed.clone()))?;
+                    text::decode(&bytes).map(Some).map_err(|error| ConfigError(format!("{failed}: {error}")))
                 }
                 _ => Ok(None),
             },
@@ -424,6 +421,8 @@ mod tests {
             match path.to_str() {
                 Some("/secrets/db.properties") => Ok("key=from file\ndir=/gr\u{f6}\u{df}e/\u{1f600}\u{901f}".into()),
                 Some("/secrets/password") => Ok(b"from directory".to_vec()),
+                Some("/secrets/utf16") => Ok(b"\xfe\xff\0k\0=\0\xf6".to_vec()),
+                Some("/secrets/latin1") => Ok(b"\nk=\xf6".to_vec()),
                 Some("/malformed") => Ok(br"secret.dir=C:\users".to_vec()),
                 Some("/other" | "/secrets/link") => Ok(b"key=from outside".to_vec()),
                 _ => Err(io::ErrorKind::NotFound.into()),
@@ -475,6 +474,15 @@ mod tests {
             ("${vault:path:key}", "${vault:path:key}"),
         ] {
             assert_eq!(resolved(value, &[]), Ok(expected.to_owned()), "{value}");
+        }
+    }
+
+    #[test]
+    fn a_file_is_utf8_unless_it_has_a_byte_order_mark() {
+        assert_eq!(resolved("${file:/secrets/utf16:k} ${dir:/secrets:utf16}", &[]).unwrap(), "\u{f6} k=\u{f6}");
+        for variable in ["${file:/secrets/latin1:k}", "${dir:/secrets:latin1}"] {
+            let error = resolved(variable, &[]).unwrap_err();
+            assert!(error.contains("latin1") && error.contains("line 2 is not valid UTF-8"), "{error}");
         }
     }
 

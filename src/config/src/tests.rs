@@ -329,26 +329,29 @@ fn suspicious_directory_names_are_reported() {
 }
 
 #[test]
-fn a_misleading_file_is_rejected_with_the_reason() {
-    let rejected = |file: &[u8]| {
+fn a_file_that_sets_nothing_is_rejected_with_that_reason() {
+    for file in [&b""[..], b"# process.roles=broker\n"] {
         let file = Some((PathBuf::from("s.properties"), file));
         let settings = Settings::load(Sources { file, ..Sources::default() }).unwrap();
-        BrokerConfig::new(settings).unwrap_err().to_string()
-    };
-    let utf16: Vec<u8> = "\u{feff}process.roles=broker\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
-    for (file, reason) in [
-        (
-            &b"\xef\xbb\xbfprocess.roles=broker\nnode.id=1\ncontroller.listener.names=C\n"[..],
-            "begins with a byte-order mark",
-        ),
-        (&utf16, "is UTF-16"),
-        (b"", "sets nothing"),
-        (b"# process.roles=broker\n", "sets nothing"),
-    ] {
-        let text = rejected(file);
+        let text = BrokerConfig::new(settings).unwrap_err().to_string();
         assert!(text.starts_with("Missing required configuration"), "{text}");
-        assert!(text.contains(&format!("(s.properties {reason}")), "{text}");
+        assert!(text.contains("(s.properties sets nothing"), "{text}");
     }
+}
+
+#[test]
+fn a_file_is_latin_1_unless_it_has_a_byte_order_mark() {
+    let rack = |file: &[u8]| {
+        let file = Some((PathBuf::from("s.properties"), file));
+        Settings::load(Sources { file, ..Sources::default() }).map(|it| it.get("broker.rack").unwrap().value.clone())
+    };
+    let marked = "\u{feff}broker.rack=zürich\r\n";
+    let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for file in [&b"broker.rack=z\xfcrich"[..], marked.as_bytes(), &utf16] {
+        assert_eq!(rack(file).unwrap(), "zürich");
+    }
+    let text = rack(&utf16[2..]).unwrap_err().to_string();
+    assert!(text.starts_with("s.properties is not a properties file: line 1 has a NUL byte"), "{text}");
 }
 
 #[test]

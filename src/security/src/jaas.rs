@@ -50,12 +50,9 @@ pub fn modules(keys: &Keys) -> Result<Vec<Module>> {
             // A second `=` in the system property tells Java to read only this file.
             let path = keys.java.get(FILE_OPTION).ok_or_else(|| missing("not set"))?.trim_start_matches('=');
             let place = format!("The JAAS file {path}");
-            let bytes = crate::read_file(path.strip_prefix("file:").map_or(path, ottla_os::path::from_url_path));
-            let bytes = bytes.map_err(|error| ConfigError(format!("{place} cannot be read: {error}")))?;
-            if bytes.starts_with(&[0xff, 0xfe]) {
-                return Err(ConfigError(format!("{place} is UTF-16: save it as UTF-8")));
-            }
-            let found = of_file(&String::from_utf8_lossy(&bytes)).map(|mut sections| {
+            let text = crate::read_text(path.strip_prefix("file:").map_or(path, ottla_os::path::from_url_path));
+            let text = text.map_err(|error| ConfigError(format!("{place} cannot be read: {error}")))?;
+            let found = of_file(&text).map(|mut sections| {
                 own.iter()
                     .map(String::as_str)
                     .chain([shared])
@@ -120,7 +117,7 @@ fn of_property(text: &str) -> Parsed<Vec<Module>> {
 }
 
 fn of_file(text: &str) -> Parsed<BTreeMap<String, Vec<Module>>> {
-    let (mut words, mut sections) = (Words::new(text.trim_start_matches('\u{feff}')), BTreeMap::new());
+    let (mut words, mut sections) = (Words::new(text), BTreeMap::new());
     while words.clone().next()?.is_some() {
         let name = words.text("the name of a section")?;
         words.sign('{')?;

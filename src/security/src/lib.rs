@@ -78,6 +78,11 @@ pub fn read_file(path: &str) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
+/// Reads a file of text, within the limits of [`read_file`].
+pub fn read_text(path: &str) -> io::Result<String> {
+    Ok(ottla_base::text::decode(&read_file(path)?)?)
+}
+
 /// Explains a path such as `C:keys`, which is what remains of `"C:\keys"` in a JAAS configuration.
 fn with_backslash_hint(error: io::Error, path: &str) -> io::Error {
     if ottla_os::locations::after_drive(path).is_none_or(|rest| rest.starts_with(['/', '\\'])) {

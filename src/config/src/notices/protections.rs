@@ -43,9 +43,7 @@ impl BrokerConfig {
         // Dynamic values are checked when they are set.
         for (name, setting) in self.settings.iter().filter(|(_, setting)| setting.origin != Origin::Dynamic) {
             if let Some(key) = self.intended_protection(name, setting).filter(is_missing) {
-                let error = unapplied(place(&visible(name), &setting.origin), key);
-                let hint = self.settings.file_hint.as_ref().map(|hint| format!(" ({hint})")).unwrap_or_default();
-                return Err(ConfigError(format!("{error}{hint}")));
+                return Err(unapplied(place(&visible(name), &setting.origin), key));
             }
             if self.has_placeholder_as_secret(name, &setting.value) {
                 return Err(ConfigError(format!(
@@ -63,7 +61,7 @@ impl BrokerConfig {
         Ok(())
     }
 
-    /// Returns the protection that `name` was meant to set, if a typo or the file's encoding has changed the name.
+    /// Returns the protection that `name` was meant to set, if a typo or an invisible character has changed the name.
     fn intended_protection(&self, name: &str, setting: &Setting) -> Option<String> {
         let value = visible(&setting.value).to_uppercase();
         if value.is_empty() {
@@ -186,7 +184,7 @@ fn split_mechanism(name: &str) -> Option<(&str, &'static str)> {
     })
 }
 
-/// Removes what an editor does not show, such as a byte order mark and the zeros of UTF-16.
+/// Removes what an editor does not show, such as a no-break space, or the byte-order mark of an appended file.
 fn visible(text: &str) -> String {
     text.chars().filter(char::is_ascii_graphic).collect()
 }
@@ -270,12 +268,10 @@ mod tests {
     }
 
     #[test]
-    fn a_protection_that_the_encoding_hides_prevents_startup() {
-        let marked = format!("\u{feff}{AUTHORIZER}\n");
-        let utf16 = Vec::from_iter(marked.encode_utf16().flat_map(u16::to_le_bytes));
-        for (file, cause) in [(marked.as_bytes(), "byte-order mark"), (&utf16[..], "UTF-16")] {
-            let text = rejection(file, "");
-            assert!(text.starts_with("authorizer.class.name (set in") && text.contains(cause), "{text}");
+    fn a_protection_that_an_invisible_character_hides_prevents_startup() {
+        for invisible in ['\u{feff}', '\u{a0}'] {
+            let text = rejection(format!("num.partitions=3\n{invisible}{AUTHORIZER}\n").as_bytes(), "");
+            assert!(text.starts_with("authorizer.class.name (set in"), "{text}");
         }
     }
 

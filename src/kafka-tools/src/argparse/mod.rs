@@ -119,8 +119,10 @@ impl Parser {
     fn next_if(&mut self, is_wanted: fn(&str) -> bool) -> Result<Option<String>, Stop> {
         while let Some((word, depth)) = self.words.last().cloned() {
             let Some(file) = self.file_prefix.and_then(|prefix| word.strip_prefix(prefix)) else { break };
-            let text = crate::text_file::read(file).ok().filter(|_| depth < FILE_DEPTH_MAX);
-            let text = text.ok_or_else(|| self.given.wrong(format!("Could not read arguments from file '{file}'")))?;
+            let unreadable = |why: &str| self.given.wrong(format!("Could not read arguments from file '{file}'{why}"));
+            let bytes = crate::properties::read(file).ok().filter(|_| depth < FILE_DEPTH_MAX);
+            let text = ottla_base::text::decode(&bytes.ok_or_else(|| unreadable(""))?);
+            let text = text.map_err(|error| unreadable(&format!(": {error}")))?;
             self.words.pop();
             self.words.extend(text.lines().rev().map(|line| (line.to_owned(), depth + 1)));
         }

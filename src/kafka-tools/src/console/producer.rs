@@ -2,9 +2,11 @@
 //!
 //! As in Kafka's tool, a failed record is logged, and affects the exit code only with `--sync`.
 
+use std::borrow::Cow;
 use std::io::{self, IsTerminal};
 use std::sync::{Arc, OnceLock};
 
+use ottla_base::text;
 use ottla_client::producer::{Delivery, Producer, Record};
 use ottla_client::{Error, Properties};
 
@@ -128,9 +130,14 @@ async fn send_lines(
             out!(">");
         }
         let line = lines.next().await.map_err(|error| Exception::of_file("standard input", &error))?;
-        let Some(line) = line.map(String::from_utf8_lossy) else { return Ok(()) };
-        // Strip the byte-order mark that Windows editors add to a file, because JSON cannot begin with one.
-        let line = line.strip_prefix('\u{feff}').filter(|_| serializers.is_some()).unwrap_or(&line);
+        let Some(line) = line else { return Ok(()) };
+        // JSON is text that a user saved. Other lines are sent as Kafka's tool sends them.
+        let line: &str = &match serializers {
+            Some(_) => Cow::Owned(text::decode(line).map_err(|error| {
+                Exception::of_file("standard input", &io::Error::other(format!("a line {}", error.cause)))
+            })?),
+            None => String::from_utf8_lossy(line),
+        };
         // Skip blank lines. They are not valid JSON, but many files end with one.
         if serializers.is_some() && line.trim().is_empty() && reader.unless_null(line).is_some() {
             continue;

@@ -312,7 +312,7 @@ mod tests {
 
     #[test]
     fn a_file_is_read_with_any_line_end() {
-        for text in [FILE.to_owned(), format!("\u{feff}{}", FILE.replace('\n', "\r\n")), FILE.replace('\n', "\r")] {
+        for text in [FILE.to_owned(), FILE.replace('\n', "\r\n"), FILE.replace('\n', "\r")] {
             let config = Config::parse(&text).unwrap();
             assert_eq!(config.default_realm(), Some("EXAMPLE.COM"));
             assert_eq!(config.kdcs("EXAMPLE.COM"), ["a:88", "b", "[::1]:750"]);
@@ -374,6 +374,9 @@ mod tests {
         let config = found(&[("KAFKA_OPTS", &option("main")), (FILES_VARIABLE, &files)]).unwrap();
         assert_eq!((config.default_realm(), config.clock_skew().unwrap().as_secs()), (Some("INCLUDED"), 7));
         assert_eq!(found(&[(FILES_VARIABLE, &files)]).unwrap().default_realm(), Some("OTHER"));
+        let utf16 = "\u{feff}[libdefaults]\r\ndefault_realm = WIDE".encode_utf16().flat_map(u16::to_le_bytes);
+        std::fs::write(path("wide"), Vec::from_iter(utf16)).unwrap();
+        assert_eq!(found(&[("KAFKA_OPTS", &option("wide"))]).unwrap().default_realm(), Some("WIDE"));
         assert!(found(&[("KAFKA_OPTS", &option("missing"))]).unwrap_err().0.contains("missing cannot be read"));
 
         let named = format!("{} -D{REALM_OPTION}=NAMED -D{KDC_OPTION}=a:b:8888", option("other"));

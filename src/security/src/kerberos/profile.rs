@@ -55,16 +55,12 @@ impl Profile {
         if self.files.len() > FILES_MAX {
             return Err(unreadable(format!("more than {FILES_MAX} files are included")));
         }
-        let bytes = crate::read_file(&name).map_err(|error| unreadable(error.to_string()))?;
-        if bytes.contains(&0) {
-            return Err(unreadable("it is not UTF-8 text".into()));
-        }
-        self.add(&name, &String::from_utf8_lossy(&bytes))
+        self.add(&name, &crate::read_text(&name).map_err(|error| unreadable(error.to_string()))?)
     }
 
     /// Parses `text`. `file` is its name in error messages.
     pub(super) fn add(&mut self, file: &str, text: &str) -> Result<()> {
-        let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+        let text = text.replace("\r\n", "\n");
         let lines = text.split(['\n', '\r']).map(str::trim).zip(1..);
         let mut lines = lines.filter(|(line, _)| !line.is_empty() && !line.starts_with(['#', ';'])).peekable();
         let mut position = Position::default();

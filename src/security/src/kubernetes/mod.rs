@@ -306,5 +306,5 @@ fn variable_of(setting: &str) -> String {
 }
 
 fn text_of(file: &str) -> io::Result<String> {
-    crate::read_file(file).map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned())
+    crate::read_text(file).map(|text| text.trim().to_owned())
 }

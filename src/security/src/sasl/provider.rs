@@ -57,7 +57,9 @@ impl Url {
     pub(super) fn read(&self, form: Option<&Form>) -> std::result::Result<Vec<u8>, Failure> {
         let (client, url) = match self {
             Url::File(path) => {
-                return crate::read_file(path).map_err(|error| Failure { why: error.to_string(), is_final: true });
+                return crate::read_text(path)
+                    .map(String::into_bytes)
+                    .map_err(|error| Failure { why: error.to_string(), is_final: true });
             }
             Url::Http(client, url) => (client, url),
         };

@@ -246,7 +246,11 @@ fn load(
                 }
             };
             let read = match (format.as_str(), password, key_password) {
-                ("PEM", ..) => pem::read(&String::from_utf8_lossy(&bytes), key_password).map(Arc::new),
+                // The text between the blocks is ignored, so it may have any encoding.
+                ("PEM", ..) => match ottla_base::text::decode_or_latin1(&bytes) {
+                    Ok(text) => pem::read(&text, key_password).map(Arc::new),
+                    Err(error) => return Err(ConfigError(format!("Failed to load SSL {kind} {place}: {error}"))),
+                },
                 (_, Some(_), _) => open(password, key_password),
                 (_, None, None) => match open(None, None) {
                     Ok(store) if !store.trusted.is_empty() => Ok(store),

@@ -47,7 +47,8 @@ impl Scrapers {
 
 fn read_token(path: &Path) -> Result<String, ConfigError> {
     let invalid = |why: String| ConfigError(format!("{TOKEN_VARIABLE} is {}, which {why}", path.display()));
-    let content = std::fs::read_to_string(path).map_err(|error| invalid(format!("cannot be read: {error}")))?;
+    let content = std::fs::read(path).and_then(|bytes| Ok(ottla_base::text::decode(&bytes)?));
+    let content = content.map_err(|error| invalid(format!("cannot be read: {error}")))?;
     let token = content.trim();
     if token.len() < TOKEN_LENGTH_MIN || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(invalid(format!(

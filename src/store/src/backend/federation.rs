@@ -107,7 +107,8 @@ impl Federation {
 
     async fn subject_token(&self) -> Result<String, CredentialError> {
         let bytes = match &self.subject {
-            Subject::File(path) => ottla_security::read_file(path)
+            Subject::File(path) => ottla_security::read_text(path)
+                .map(String::into_bytes)
                 .map_err(|error| CredentialError::TokenFile { path: path.clone(), error })?,
             Subject::Url(url, headers) => {
                 let mut request = Request::new(Method::GET, url.clone());

@@ -119,7 +119,7 @@ impl Source {
     fn read(&self) -> Result<Value, CredentialError> {
         let parsed = match self {
             Source::Text(text) => serde_json::from_str(text),
-            Source::File(path) => serde_json::from_slice(&ottla_security::read_file(path)?),
+            Source::File(path) => serde_json::from_str(&ottla_security::read_text(path)?),
         };
         parsed.map_err(|_| CredentialError::WrongFormat { expected: "JSON" })
     }

@@ -133,9 +133,10 @@ struct CredentialsFile(String);
 
 impl CredentialsFile {
     fn read(&self) -> Result<AwsCredential, CredentialError> {
-        let bytes = ottla_security::read_file(&self.0)?;
-        let all =
-            properties::parse(&bytes).map_err(|_| CredentialError::WrongFormat { expected: "a properties file" })?;
+        let text =
+            ottla_base::text::decode_or_latin1(&ottla_security::read_file(&self.0)?).map_err(std::io::Error::from)?;
+        let all = properties::parse_text(&text)
+            .map_err(|_| CredentialError::WrongFormat { expected: "a properties file" })?;
         let get = |key: &str| all.iter().rfind(|it| it.key.ends_with(key)).map(|it| it.value.trim().to_owned());
         match (get("aws.access.key.id"), get("aws.secret.access.key")) {
             (Some(key_id), Some(secret_key)) => {

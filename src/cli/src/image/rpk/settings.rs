@@ -4,6 +4,7 @@
 
 use super::error::Error;
 use super::security;
+use ottla_base::text;
 use saphyr_parser::{Event, Parser};
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read};
@@ -29,14 +30,14 @@ enum Position {
 impl Settings {
     /// Adds the settings of a file, if it exists.
     pub(super) fn read_file(&mut self, path: &Path) -> Result<(), Error> {
-        let (source, mut text) = (path.display().to_string(), String::new());
-        match std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text)) {
+        let (source, mut bytes) = (path.display().to_string(), Vec::new());
+        match std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
             Err(error) => Err(Error::unreadable(&source, error)),
-            Ok(bytes) if bytes as u64 > FILE_BYTES_MAX => Err(Error::unreadable(&source, "it is larger than 1 MiB")),
-            // The parser would stop at a zero byte, and miss the remaining settings.
-            Ok(_) if text.contains('\0') => Err(Error::unreadable(&source, "it contains a zero byte")),
-            Ok(_) => self.add_yaml(&source, "", text.trim_start_matches('\u{feff}')),
+            Ok(size) if size as u64 > FILE_BYTES_MAX => Err(Error::unreadable(&source, "it is larger than 1 MiB")),
+            Ok(_) => {
+                self.add_yaml(&source, "", &text::decode(&bytes).map_err(|error| Error::unreadable(&source, error))?)
+            }
         }
     }
 

@@ -12,7 +12,7 @@ use super::settings::{Settings, SubjectStrategy};
 use super::{Part, Schema, SchemaType, config_error, serialization_error};
 use crate::console::is_true;
 use crate::failure::Exception;
-use crate::{jdk, text_file};
+use crate::{jdk, properties};
 
 type Bytes = Option<Vec<u8>>;
 
@@ -212,8 +212,8 @@ async fn given_entry(
         (Some(text), _) => text.to_owned(),
         (None, Some(path)) => {
             let unreadable = |cause| config_error(format!("Error reading schema from {path}")).caused_by(cause);
-            let bytes = text_file::bytes(path).map_err(unreadable)?;
-            String::from_utf8(bytes).map_err(|_| config_error(format!("{path} is not UTF-8: save it as UTF-8")))?
+            let bytes = properties::read(path).map_err(unreadable)?;
+            ottla_base::text::decode(&bytes).map_err(|error| config_error(format!("{path}: {error}")))?
         }
         (None, None) => return Ok(None),
     };

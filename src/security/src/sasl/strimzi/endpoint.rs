@@ -163,8 +163,8 @@ impl Secret {
     pub(super) fn read(&self) -> std::result::Result<String, Failure> {
         match self {
             Secret::Text(text) => Ok(text.clone()),
-            Secret::File(path) => match crate::read_file(path) {
-                Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).trim().to_owned()),
+            Secret::File(path) => match crate::read_text(path) {
+                Ok(text) => Ok(text.trim().to_owned()),
                 Err(error) => Err(Failure { why: format!("{path} cannot be read: {error}"), is_final: true }),
             },
         }

@@ -154,9 +154,12 @@ fn a_trust_store_may_have_more_subjects_than_a_handshake_can_name() {
     let pinned = (0..80).map(|at| leaf(&format!("CN={at:01000}")).self_signed());
     let text: String = pinned.chain([root.self_signed()]).map(|der| section("CERTIFICATE", &der)).collect();
     let stores = Stores::new(&[(&leaf("CN=localhost"), &root)], &[]);
-    std::fs::write(&stores.trust, text).unwrap();
-    let pem = ("ssl.truststore.type", "PEM");
-    assert_eq!(shake(&stores.server(&[REQUIRED, pem]).unwrap(), &stores.client(&[pem])), "CN=localhost");
+    let utf16 = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for file in [text.into_bytes(), utf16] {
+        std::fs::write(&stores.trust, file).unwrap();
+        let pem = ("ssl.truststore.type", "PEM");
+        assert_eq!(shake(&stores.server(&[REQUIRED, pem]).unwrap(), &stores.client(&[pem])), "CN=localhost");
+    }
 }
 
 fn section(label: &str, bytes: &[u8]) -> String {
