@@ -250,8 +250,8 @@ fn only_files_outside_the_log_directories_are_written_by_their_path() {
         }
     }
     writers.sort();
-    // The spool and the default directory are written before the directories are opened, and an ephemeral directory is
-    // removed after they are closed. A report directory is not a log directory.
+    // The default directory is written before the directories are opened, and an ephemeral directory is removed after
+    // they are closed. A report directory is not a log directory.
     let expected = [
         "boot/default_dir.rs",
         "boot/ephemeral.rs",
@@ -260,7 +260,6 @@ fn only_files_outside_the_log_directories_are_written_by_their_path() {
         "boot/running.rs",
         "telemetry/report.rs",
         "testing/state/observer.rs",
-        "testing/state/seeds/spool.rs",
     ];
     assert_eq!(writers, expected);
 }

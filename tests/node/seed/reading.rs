@@ -91,10 +91,9 @@ fn a_seed_is_the_same_however_it_is_saved() {
             text.into(),
             windows.clone().into_bytes(),
             text.replace('\n', "\r").into_bytes(),
-            format!("\n{text}\x1a").into_bytes(),
+            format!("\n{text}").into_bytes(),
             utf16(&windows, u16::to_le_bytes),
             utf16(&windows, u16::to_be_bytes),
-            utf16(text, u16::to_le_bytes),
         ] {
             let files = [("s.yml", &b"topics: [{name: t, records_file: r.jsonl}]"[..]), (name, &bytes[..])];
             assert_eq!(records(&files[usize::from(name != "r.jsonl")..]), expected, "{name}: {bytes:?}");
@@ -195,7 +194,8 @@ fn a_mistake_names_its_line() {
         ("topics:\n- name: a.b\n- name: a_b\n".to_owned(), 3, "collides"),
         ("topics:\n\t- name: a\n".to_owned(), 2, "indented with a tab"),
         ("topics: []\n---\ntopics: []\n".to_owned(), 3, "a second document"),
-        ("topics: []\n\0topics: []\n".to_owned(), 2, "a control character must be written as \"\\u0000\""),
+        ("topics: []\n\x1a".to_owned(), 2, "a control character must be written as \"\\u001a\""),
+        ("topics: []\n\0topics: []\n".to_owned(), 2, "it has a NUL byte"),
         (in_record("key: a"), 4, "a tombstone has `value: null`"),
         (in_record("value: {zip: 010}"), 4, "JSON has no number 010"),
         (in_record("value: {id:1}"), 4, "needs a space after its colon"),
@@ -224,9 +224,9 @@ fn a_mistake_names_its_line() {
     assert!(
         said(&[("s.yaml", with_schema(String::new()).as_bytes())]).contains("line 2: schemas need the schema registry")
     );
-    assert!(said(&[("s.yaml", b"topics:\r\n- name: caf\xe9")]).contains("line 2: this is neither UTF-8 nor UTF-16"));
-    for utf32 in [b"\xff\xfe\0\0a\0\0\0", b"\0\0\xfe\xff\0\0\0a"] {
-        assert!(said(&[("s.yaml", utf32)]).contains("line 1: this is neither UTF-8 nor UTF-16"));
+    assert!(said(&[("s.yaml", b"topics:\r\n- name: caf\xe9")]).contains("line 2: it is not valid UTF-8"));
+    for wide in [b"\xff\xfe\0\0a\0\0\0", b"\0\0\xfe\xff\0\0\0a", b"a\0:\0 \0b\0"] {
+        assert!(said(&[("s.yaml", wide)]).contains("line 1: it has a NUL byte"));
     }
     assert!(said(&[("s.json", b"{\"topics\":\n[1 2]}")]).starts_with("s.json, line 2: this is not JSON"));
     let lines =
@@ -267,7 +267,7 @@ fn json_lines_keep_every_character_and_ignore_decoded_fields() {
 }
 
 #[test]
-fn a_json_line_has_the_same_result_as_an_item_of_a_list() {
+fn a_json_line_has_the_same_result_as_an_item_of_a_yaml_list() {
     let fields = [
         r#""value":"é\n","key":"null","topic":"x","timestamp":1"#,
         r#""value":"\"a\"","key":null,"key_base64":"/w==""#,
@@ -284,6 +284,8 @@ fn a_json_line_has_the_same_result_as_an_item_of_a_list() {
         r#""value":null,"headers":{"a":"","b":null}"#,
         r#""value":null,"headers":{"a":"1","a":"2"}"#,
         r#""value":null,"headers":[{"key":"a"},{"key":"a","value_base64":"AA"}]"#,
+        r#""value":null,"headers":[{"key":"a","value":"\"é"},{"key":"a","value":""}]"#,
+        r#""value":null,"headers":[{"key":"a","value":"b"},{"key":"c","value":1}]"#,
         r#""value":null,"headers":[{"key":null}]"#,
         r#""value":null,"headers":[["a","b"]]"#,
     ];
@@ -299,28 +301,67 @@ fn a_json_line_has_the_same_result_as_an_item_of_a_list() {
                 let loaded = load(&[("s.yaml", seed.as_bytes()), ("r", text.as_bytes())], |_| ())?;
                 Ok::<_, String>((loaded.records, loaded.declared.topics[0].kept_offsets.clone(), loaded.warnings.len()))
             };
-            assert_eq!(result(&line), result(&format!("[{line}]")), "{line} in {seed}");
+            assert_eq!(result(&line), result(&format!("[{line}] # YAML")), "{line} in {seed}");
         }
     }
 }
 
 #[test]
-fn characters_and_line_endings_may_span_two_reads() {
+fn characters_and_records_may_span_two_reads() {
     const READ_BYTES: usize = 128 << 10;
     let seed = ("s.yaml", &b"topics: [{name: t, records_file: r}]"[..]);
-    for (width, ending) in [(1, "\r\r\n"), (1, "\r"), (2, "\r\n")] {
+    for (width, ending) in [(1, "\n"), (1, "\r\n"), (2, "\r\n")] {
         let encode = |text: &str| match width {
             1 => text.as_bytes().to_vec(),
-            _ => text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            _ => format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
         };
-        for shift in 1..10 {
+        for shift in 1..40 {
             let value = "x".repeat(READ_BYTES / width - r#"{"value":""#.len() - shift) + "😀";
-            let text = format!(r#"{{"value":"{value}"}}{ending}{{"value":null}}{ending}"#);
+            let text = format!(r#"{{"value":"{value}"}}{ending}{{{ending}"value": -1.5e3{ending}}}{ending}"#);
             let found = records(&[seed, ("r", &encode(&text))]).into_iter().map(|record| record.value);
-            assert!(found.eq([payload(value.as_bytes()), None]), "{ending:?}, {shift}");
-            let said = load(&[seed, ("r", &encode(&(text + "\x01")))], |_| ()).map(drop).unwrap_err();
-            assert!(said.starts_with("r, line 3: a control character"), "{ending:?}, {shift}: {said}");
+            assert!(found.eq([payload(value.as_bytes()), payload(b"-1.5e3")]), "{ending:?}, {shift}");
+            for (end, expected) in [("\x01", "this is not JSON"), ("\0", "it has a NUL"), ("{}", "the field value")] {
+                let said = load(&[seed, ("r", &encode(&format!("{text}{end}")))], |_| ()).map(drop).unwrap_err();
+                assert!(said.starts_with(&format!("r, line 5: {expected}")), "{ending:?}, {shift}: {said}");
+            }
         }
+    }
+}
+
+#[test]
+fn records_may_be_indented_as_jq_writes_them() {
+    let seed = ("s.yaml", &b"topics: [{name: t, records_file: r}]"[..]);
+    let record = "{\n  \"key\": \"a\",\n  \"value\": {\n    \"price\": 1.50\n  }\n}\n";
+    let expected = Record { key: payload(b"a"), value: payload(br#"{"price":1.50}"#), ..Record::default() };
+    for (text, count) in [(record.to_owned(), 1), (record.repeat(9000), 9000), (format!("[{record},{record}]"), 2)] {
+        let found = records(&[seed, ("r", text.as_bytes())]);
+        assert!(found.len() == count && found.iter().all(|record| *record == expected), "{count}: {:?}", found.first());
+    }
+    for (end, expected) in [
+        ("{\n\"value\": 1,\n\"partition\": 5\n}", "r, line 54003: partition is \"5\""),
+        ("{\n\"value\": 1\n", "r, line 54002: this is not JSON: EOF"),
+        ("{\"value\": 1\n{\"value\": 2}", "in column 1, within the value that begins in line 54001"),
+        ("\u{feff}{}", "r, line 54001: this is not JSON: expected value, in column 1, which has '\\u{feff}'"),
+    ] {
+        let said = load(&[seed, ("r", (record.repeat(9000) + end).as_bytes())], |_| ()).map(drop).unwrap_err();
+        assert!(said.contains(expected), "{said}");
+    }
+}
+
+#[test]
+fn a_file_of_something_else_gets_the_form_of_a_record() {
+    let seed = ("s.yaml", &b"topics: [{name: t, records_file: r}]"[..]);
+    for (text, cause) in [
+        (r#"{"id":1,"name":"Lamp"}"#, "the field \"id\" is not known"),
+        (r#"[{"id":1}]"#, "the field \"id\" is not known"),
+        (r#"{"topic":"t","tstype":"create","payload":"a"}"#, "the field \"tstype\" is not known"),
+        (r#"{"key":"k","payload":"a"}"#, "did you mean value?"),
+        ("id,name\n1,Lamp\n", "this is not JSON"),
+        ("1,Lamp\n", "a record is \"1\""),
+    ] {
+        let said = load(&[seed, ("r", text.as_bytes())], |_| ()).map(drop).unwrap_err();
+        assert!(said.starts_with("r, line 1: ") && said.contains(cause), "{said}");
+        assert!(said.contains(r#"A record looks like {"key": "k", "value": {"id": 1}}"#), "{said}");
     }
 }
 

@@ -3,6 +3,7 @@
 import contextlib
 import http.client
 import json
+import random
 import re
 import subprocess
 from collections.abc import Iterator
@@ -99,6 +100,19 @@ def test_ottla_run_takes_the_options_and_the_variables(case: Case) -> None:
         assert done.stdout.split() == ["a:0:0", "a:1:0", "b:0:0", "c:0:1"], done
         done = run(f"--nodes {count} --seed wrong.yaml")
         assert done.returncode == 125 and 'wrong.yaml, line 3: partitions is "none"' in done.stderr, done
+
+
+def test_an_unusable_temporary_directory_is_named(case: Case) -> None:
+    home = case.directory()
+    (home / "seed.yaml").write_text(MANY)
+    # Random values are not compressed, so they exceed what is kept in memory.
+    generator = random.Random(1)
+    (home / "many.jsonl").write_text("".join(f'{{"value":"{generator.randbytes(5000).hex()}"}}\n' for _ in range(400)))
+    words = [str(nodes.ottla_binary()), "--port=0", "--seed=seed.yaml", f"--override=log.dirs={home}/data"]
+    variables = {"TMPDIR": str(home / "missing"), "XDG_STATE_HOME": str(home)}
+    done = subprocess.run(words, cwd=home, env=variables, capture_output=True, text=True, timeout=200, check=False)
+    assert done.returncode != 0 and f"temporary file in {home}/missing" in done.stderr, done
+    assert "Set TMPDIR" in done.stderr, done
 
 
 def test_a_kill_during_the_start_leaves_neither_doubles_nor_a_half(case: Case) -> None:

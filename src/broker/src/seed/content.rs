@@ -1,21 +1,13 @@
 //! Collects the validated records of a topic in a spool, and computes the checksums of its declaration.
 
 use bytes::BufMut;
-use ottla_config::BrokerConfig;
 use ottla_server::testing::state::seeds::blocks::BlockWriter;
 use ottla_server::testing::state::seeds::entry::Entry;
 use ottla_server::testing::state::seeds::spool::Spool;
 use ottla_server::testing::state::seeds::{Content, Topic};
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::io;
 use std::sync::Arc;
-
-/// Returns an empty spool. With a read-only root file system, only the volumes of the log directories are writable.
-pub(crate) fn new_spool(config: &BrokerConfig) -> Arc<Spool> {
-    // A log directory is not created before the seed is known to be valid.
-    let existing = |dir: &String| std::path::absolute(dir).ok()?.ancestors().find(|it| it.is_dir()).map(Path::to_owned);
-    Spool::new(std::iter::once(std::env::temp_dir()).chain(config.log_dirs.iter().filter_map(existing)).collect())
-}
 
 /// `checksum` covers everything that determines the partitions and offsets of the records, so that an incomplete topic
 /// is never resumed from a different version of the seed. Both checksums are stored, so they must not change.
@@ -45,8 +37,7 @@ impl Collector {
         }
     }
 
-    pub(super) fn push(&mut self, record: &Entry<'_>) {
-        self.blocks.push(record);
+    pub(super) fn push(&mut self, record: &Entry<'_>) -> io::Result<()> {
         if let Some(offset) = record.offset {
             self.hash(&offset.to_be_bytes());
         }
@@ -57,6 +48,7 @@ impl Collector {
         }
         self.hash_details(record);
         self.has_fixed_dates |= record.timestamp_ms.is_some_and(|ms| ms >= 0);
+        self.blocks.push(record)
     }
 
     fn hash_details(&mut self, record: &Entry<'_>) {
@@ -80,18 +72,18 @@ impl Collector {
     }
 
     /// `topic` must already have its kept offsets.
-    pub(super) fn finish(self, topic: &Topic) -> Content {
+    pub(super) fn finish(self, topic: &Topic) -> io::Result<Content> {
         let logs = topic.kept_offsets.as_ref().map(|logs| format!("{logs:?}")).unwrap_or_default();
         let settings = format!("{:?} {:?}{logs}", topic.partitions, Vec::from_iter(&topic.config));
         let checksum = crc32c::crc32c_combine(crc32c::crc32c(settings.as_bytes()), self.checksum, self.hashed_bytes);
         let all = format!("{} {} {logs}", self.checksum, self.details_checksum);
-        Content {
-            records: Arc::new(self.blocks.finish()),
+        Ok(Content {
+            records: Arc::new(self.blocks.finish()?),
             checksum: checksum.into(),
             records_checksum: (self.hashed_bytes > 0 || !logs.is_empty()).then(|| crc32c::crc32c(all.as_bytes())),
             schemas: self.schemas,
             has_fixed_dates: self.has_fixed_dates,
-        }
+        })
     }
 }
 
@@ -103,11 +95,11 @@ mod tests {
     #[test]
     fn the_checksum_is_that_of_earlier_releases() {
         let topic = Topic { partitions: Some(2), kept_offsets: Some([(1, 5..6)].into()), ..Topic::default() };
-        let mut collector = Collector::new(&Spool::new(Vec::new()));
+        let mut collector = Collector::new(&Spool::new());
         let value = Some(Field { schema: None, bytes: b"v".to_vec().into() });
-        collector.push(&Entry { value, partition: Some(1), offset: Some(5), ..Entry::default() });
+        collector.push(&Entry { value, partition: Some(1), offset: Some(5), ..Entry::default() }).unwrap();
         let hashed =
             b"Some(2) []{1: 5..6}\0\0\0\0\0\0\0\x05\0\0\0\x01\xff\xff\xff\xff\xff\xff\xff\xff\0\0\0\0\0\0\0\x01v";
-        assert_eq!(collector.finish(&topic).checksum, i64::from(crc32c::crc32c(hashed)));
+        assert_eq!(collector.finish(&topic).unwrap().checksum, i64::from(crc32c::crc32c(hashed)));
     }
 }

@@ -1,6 +1,7 @@
 //! The errors of reading and validating declarations. Errors of applying them to a cluster are in `failure`.
 
 use ottla_base::errors::ApiError;
+use ottla_base::text;
 use ottla_config::ConfigError;
 use ottla_registry::Invalid;
 use std::fmt::Display;
@@ -30,6 +31,14 @@ impl LoadError {
     pub(super) fn at(place: &impl Display, cause: impl Into<Cause>) -> LoadError {
         LoadError::Invalid { place: place.to_string(), cause: cause.into() }
     }
+
+    /// Adds the form of a records file, for a file that may hold something else.
+    pub(super) fn with_form_of_records(self) -> LoadError {
+        match self {
+            LoadError::Invalid { place, cause } => LoadError::Invalid { place, cause: Cause::NotRecords(cause.into()) },
+            other => other,
+        }
+    }
 }
 
 /// What is wrong with a declaration. A field named `hint` is either empty or ` (did you mean …?)`.
@@ -48,17 +57,22 @@ pub enum Cause {
     Schema(#[from] SchemaError),
     #[error(transparent)]
     Record(#[from] RecordError),
+    #[error(
+        "{0}. A records file has JSON Lines, indented objects or a list. A record looks like \
+         {{\"key\": \"k\", \"value\": {{\"id\": 1}}}}, so an event belongs in its field value"
+    )]
+    NotRecords(Box<Cause>),
 }
 
 /// A file is not the YAML or JSON that a seed accepts. A `key` is already quoted and shortened for display.
 #[derive(Debug, Error)]
 pub enum SyntaxError {
-    #[error("this is neither UTF-8 nor UTF-16: save it as UTF-8")]
-    Encoding,
+    #[error("it {0}")]
+    Encoding(text::Cause),
     #[error("a control character must be written as \"\\u{code:04x}\"")]
     ControlCharacter { code: u8 },
-    #[error("this is not JSON: {reason}, in column {column}")]
-    Json { reason: String, column: usize },
+    #[error("this is not JSON: {reason}")]
+    Json { reason: String },
     #[error("this is not YAML: {reason}")]
     Yaml { reason: String },
     #[error("a second document begins here, and only one is allowed")]
@@ -179,4 +193,6 @@ pub enum RecordError {
     TooLarge { bytes: usize, bytes_max: usize },
     #[error("the records have more than {gib_max} GiB in all")]
     TotalTooLarge { gib_max: usize },
+    #[error(transparent)]
+    Spool(io::Error),
 }

@@ -1,7 +1,7 @@
 //! Reads and validates the declarations in `--topic`, the seed file and `KAFKA_CREATE_TOPICS`. It changes nothing.
 
-use super::content::{Collector, new_spool};
-use super::error::{LoadError, SchemaError, TopicError};
+use super::content::Collector;
+use super::error::{LoadError, RecordError, SchemaError, TopicError};
 use super::offsets::KeptOffsets;
 use super::records::Records;
 use super::schemas::Schemas;
@@ -131,11 +131,9 @@ struct Loader<'a> {
 impl Loader<'_> {
     fn seed(&mut self, path: &Path, level: CompatibilityLevel) -> Result<(), LoadError> {
         check_path(path)?;
-        let root = {
-            let file = text::read(path, None)?;
-            truncation::check(path, &file)?;
-            yaml::parse(&file)?
-        };
+        let file = text::read(path, None)?;
+        truncation::check(path, &file)?;
+        let root = yaml::parse(&file)?;
         if root.is_null() {
             self.loaded.warnings.push(format!(
                 "The seed {} is empty, so it creates nothing. Add topics or schemas to it.",
@@ -153,7 +151,7 @@ impl Loader<'_> {
             }
             schemas.add(schema, dir)?;
         }
-        let spool = new_spool(self.sources.config);
+        let spool = Spool::new();
         for topic in fields.items("topics")? {
             self.add_seed_topic(topic, &mut schemas, dir, &spool)?;
         }
@@ -199,7 +197,8 @@ impl Loader<'_> {
             records.add_file(text::Reader::open(&dir.join(path.text("records_file")?), Some(&path.place))?)?;
         }
         topic.kept_offsets = records.kept_offsets.map(KeptOffsets::into_ranges);
-        let content = records.collector.finish(&topic);
+        let content =
+            records.collector.finish(&topic).map_err(|error| fields.place.error(RecordError::Spool(error)))?;
         // Without the count, lines that are missing from a file would pass for a gap in the offsets.
         if let Some(count) = fields.get("record_count") {
             let (declared, found) = (count.number("record_count", 0, usize::MAX)?, content.records.record_count());

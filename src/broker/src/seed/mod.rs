@@ -1,7 +1,7 @@
 //! Declared state: the topics, schemas and records of `--topic`, `KAFKA_CREATE_TOPICS` and `--seed`.
 //!
 //! `load` reads and validates everything before the node touches a directory: `text` decodes a file, `yaml` or
-//! `json_line` parses it, and `schemas`, `topics`, `records`, `offsets` and `groups` interpret it. `apply` creates what
+//! `json` parses it, and `schemas`, `topics`, `records`, `offsets` and `groups` interpret it. `apply` creates what
 //! is missing, using `register` for schemas, `write` or `restore` for records, and `commit` for groups. `notes` stores
 //! what was seeded, and `differences` and `subjects` compare the declarations with that.
 //!
@@ -21,7 +21,7 @@ mod differences;
 pub mod error;
 mod failure;
 mod groups;
-mod json_line;
+mod json;
 mod load;
 mod notes;
 mod offsets;

@@ -62,7 +62,7 @@ impl KeptOffsets {
     }
 
     /// Records the offset of the next record, or returns false if it is not allowed.
-    pub(super) fn accept(&mut self, partition: i32, offset: i64) -> bool {
+    fn accept(&mut self, partition: i32, offset: i64) -> bool {
         let bounds = self.0.entry(partition).or_default();
         let is_allowed = bounds.allowed().contains(&offset);
         if is_allowed {

@@ -2,10 +2,10 @@
 
 use super::content::Collector;
 use super::error::{FieldError, LoadError, RecordError};
-use super::json_line;
+use super::json;
 use super::offsets::KeptOffsets;
 use super::schemas::Encoder;
-use super::text::{Place, Reader};
+use super::text::Reader;
 use super::yaml::{self, Fields, Kind, Value, json_string};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
@@ -14,8 +14,8 @@ use ottla_config::TopicSettings;
 use ottla_config::topic::TimestampType;
 use ottla_record::batch::{self, BatchBuilder, NO_TIMESTAMP};
 use ottla_record::schema_id::Side;
-use ottla_server::testing::state::seeds::entry::{Entry, Field};
-use ottla_server::testing::state::seeds::{Payload, Record, scan};
+use ottla_server::testing::state::seeds::entry::{Entry, Field, Header};
+use std::borrow::Cow;
 
 /// The allowed fields of a record. `topic` is ignored, so that an export can be loaded, and so is `offset` unless the
 /// topic has `keep_offsets`.
@@ -33,8 +33,6 @@ const FIELDS: [&str; 12] = [
     "key_decoded",
     "value_decoded",
 ];
-/// The fields that a copy has only for human readers.
-const DECODED_FIELDS: [&str; 2] = ["key_decoded", "value_decoded"];
 /// With `keep_offsets`, a record of this size is accepted in any topic, because its source may have compressed it.
 const KEPT_RECORD_BYTES_MAX: usize = 64 << 20;
 /// The limit for the records of all topics. It bounds their temporary file and its index.
@@ -63,67 +61,40 @@ pub(super) struct Records<'a> {
 struct Allowed(String);
 
 impl Records<'_> {
-    /// Reads JSON Lines, or a list in JSON or YAML.
+    /// Reads a sequence of JSON objects, or a list in JSON or YAML.
     pub(crate) fn add_file(&mut self, mut reader: Reader<'_>) -> Result<(), LoadError> {
-        let mut part = reader.first_part()?;
-        if ["yaml", "yml"].contains(&&*part.extension) || part.text.trim_start().starts_with('[') {
-            return yaml::for_each_item(&reader.complete(part)?, |record| self.add(record));
-        }
-        loop {
-            for (lines, line) in part.text.lines().enumerate() {
-                // Concatenated files may have a byte order mark in the middle.
-                let line = line.trim_start_matches('\u{feff}').trim_end();
-                if !line.is_empty() {
-                    self.add_line(line, &part.start.plus_lines(lines))?;
-                }
-            }
-            let Some(next) = reader.next_part()? else { return Ok(()) };
-            part = next;
-        }
-    }
-
-    /// Most lines need no tree of values. The others, including all invalid ones, take the general path.
-    fn add_line(&mut self, line: &str, place: &Place) -> Result<(), LoadError> {
-        let format = scan::Format {
-            has_key_schema: self.key_schema.is_some(),
-            has_value_schema: self.value_schema.is_some(),
-            keeps_offsets: self.kept_offsets.is_some(),
+        let add: json::Add<'_> = &mut |record, headers| {
+            self.add_fields(record.fields("a record", &FIELDS).map_err(LoadError::with_form_of_records)?, headers)
         };
-        if let Some(record) = scan::record(line, format)
-            && record.partition.is_none_or(|partition| (0..self.partitions).contains(&partition))
-            && record.timestamp_ms.is_none_or(|ms| self.check_timestamp(ms).is_ok())
-            // This must be the last condition, because an offset is accepted only once.
-            && self.kept_offsets.as_mut().is_none_or(|kept| {
-                record.partition.zip(record.offset).is_some_and(|(partition, offset)| kept.accept(partition, offset))
-            })
-        {
-            return self.store(&record, place);
+        if ["yaml", "yml"].contains(&&*reader.part.extension) || reader.part.text.trim_start().starts_with('[') {
+            reader.read_all()?;
+            if !json::is_json(&reader.part) {
+                return yaml::for_each_item(&reader.part, add);
+            }
         }
-        self.add(&json_line::parse(line, place, &DECODED_FIELDS)?)
+        json::for_each_record(reader, add)
     }
 
-    pub(super) fn add(&mut self, value: &Value) -> Result<(), LoadError> {
-        let fields = value.fields("a record", &FIELDS)?;
+    pub(super) fn add(&mut self, record: &Value<'_>) -> Result<(), LoadError> {
+        self.add_fields(record.fields("a record", &FIELDS)?, Vec::new())
+    }
+
+    fn add_fields<'v>(&mut self, fields: Fields<'v>, default_headers: Vec<Header<'v>>) -> Result<(), LoadError> {
         if fields.given("value").is_none() && fields.given("value_base64").is_none() {
             return Err(fields.place.error(RecordError::MissingValue));
         }
         let partition = fields.get("partition").map(|it| it.number("partition", 0, self.partitions - 1)).transpose()?;
-        let record = Record {
+        let record = Entry {
             key: payload(fields, ["key", "key_base64"], self.key_schema.as_ref())?,
             value: payload(fields, ["value", "value_base64"], self.value_schema.as_ref())?,
-            headers: fields.get("headers").map_or(Ok(Vec::new()), headers)?,
+            headers: fields.get("headers").map_or(Ok(default_headers), headers)?,
             partition,
             offset: self.kept_offsets.as_mut().map(|kept| kept.add(fields, partition)).transpose()?,
             is_log_append_time: self.is_log_append_time(fields)?,
             timestamp_ms: fields.get("timestamp").map(|it| self.timestamp(it)).transpose()?,
         };
-        self.store(&Entry::of(&record), fields.place)
-    }
-
-    fn store(&mut self, record: &Entry<'_>, place: &Place) -> Result<(), LoadError> {
-        self.check(record).map_err(|why| place.error(why))?;
-        self.collector.push(record);
-        Ok(())
+        let stored = self.check(&record).and_then(|()| self.collector.push(&record).map_err(RecordError::Spool));
+        stored.map_err(|why| fields.place.error(why))
     }
 
     fn is_log_append_time(&self, fields: Fields<'_>) -> Result<bool, LoadError> {
@@ -220,26 +191,28 @@ fn batch_bytes(record: &Entry<'_>) -> usize {
 }
 
 /// Reads a key or a value from one of its two fields.
-fn payload(
-    fields: Fields<'_>,
+fn payload<'a>(
+    fields: Fields<'a>,
     [name, as_base64]: [&str; 2],
     schema: Option<&Encoder>,
-) -> Result<Option<Payload>, LoadError> {
+) -> Result<Option<Field<'a>>, LoadError> {
     let bytes = match (fields.get(name), fields.get(as_base64), schema) {
         (None, None, _) => return Ok(None),
         (Some(_), Some(second), _) => return Err(second.place.error(FieldError::Duplicate { name: name.to_owned() })),
-        (None, Some(value), _) => base64(value, as_base64)?,
+        (None, Some(value), _) => base64(value, as_base64)?.into(),
         (Some(value), None, None) => plain(value)?,
         (Some(value), None, Some(schema)) => {
-            return Ok(encode(value, name, schema)?.map(|bytes| Payload { schema: Some(schema.index), bytes }));
+            return Ok(
+                encode(value, name, schema)?.map(|bytes| Field { schema: Some(schema.index), bytes: bytes.into() })
+            );
         }
     };
-    Ok(Some(Payload { schema: None, bytes }))
+    Ok(Some(Field { schema: None, bytes }))
 }
 
 /// Serializes a value that has no schema: a scalar as its text, and anything else as JSON.
-fn plain(value: &Value) -> Result<Vec<u8>, LoadError> {
-    value.scalar().map_or_else(|| value.json().map(String::into_bytes), |text| Ok(text.into()))
+fn plain<'a>(value: &'a Value<'_>) -> Result<Cow<'a, [u8]>, LoadError> {
+    value.scalar().map_or_else(|| Ok(value.json()?.into_bytes().into()), |text| Ok(text.as_bytes().into()))
 }
 
 /// Encodes a value with its schema. A scalar that does not match as JSON is tried again as a plain string.
@@ -262,18 +235,18 @@ fn base64(value: &Value, name: &str) -> Result<Vec<u8>, LoadError> {
     decoded.map_err(|_| value.invalid(name, "base64"))
 }
 
-fn headers(value: &Value) -> Result<Vec<(String, Option<Vec<u8>>)>, LoadError> {
+fn headers<'a>(value: &'a Value<'_>) -> Result<Vec<Header<'a>>, LoadError> {
     match &value.kind {
         Kind::List(items) => items.iter().map(header).collect(),
         _ => {
-            let bytes = |value: &Value| (!value.is_null()).then(|| plain(value)).transpose();
-            value.entries("headers")?.iter().map(|it| Ok((it.key.to_string(), bytes(&it.value)?))).collect()
+            let bytes = |value: &'a Value<'a>| (!value.is_null()).then(|| plain(value)).transpose();
+            value.entries("headers")?.iter().map(|it| Ok((Cow::Borrowed(&*it.key), bytes(&it.value)?))).collect()
         }
     }
 }
 
-fn header(value: &Value) -> Result<(String, Option<Vec<u8>>), LoadError> {
+fn header<'a>(value: &'a Value<'_>) -> Result<Header<'a>, LoadError> {
     let fields = value.fields("a header", &["key", "value", "value_base64"])?;
-    let key = fields.required("key")?.text("key")?.to_owned();
-    Ok((key, payload(fields, ["value", "value_base64"], None)?.map(|payload| payload.bytes)))
+    let key = fields.required("key")?.text("key")?;
+    Ok((key.into(), payload(fields, ["value", "value_base64"], None)?.map(|field| field.bytes)))
 }

@@ -1,9 +1,10 @@
-//! Parses YAML or JSON into values that carry their line numbers.
+//! Values that carry their line numbers, and the parser that makes them from YAML.
 //!
 //! A scalar keeps its spelling, and gets a type only where it is used. So `no` and `010` stay text as a key or a name,
 //! and `1.50` stays `1.50` in a record's JSON.
 
 use super::error::{FieldError, LoadError, SyntaxError};
+use super::json::{self, Add};
 use super::text::{File, Place};
 use saphyr_parser::{Event, Parser, ScalarStyle, StrInput, Tag};
 use serde::de::IgnoredAny;
@@ -20,7 +21,8 @@ const ALIAS_BYTES_MAX: usize = 256 << 20;
 const VALUE_BYTES: usize = 64;
 const SHOWN_CHARS_MAX: usize = 60;
 /// What other tools call a field, in lower case and without punctuation.
-const SYNONYMS: [(&str, &str); 4] = [
+const SYNONYMS: [(&str, &str); 5] = [
+    ("payload", "value"),
     ("replicationfactor", "replicas"),
     ("replication", "replicas"),
     ("numpartitions", "partitions"),
@@ -28,100 +30,55 @@ const SYNONYMS: [(&str, &str); 4] = [
 ];
 
 #[derive(Clone, Debug)]
-pub(super) struct Value {
+pub(super) struct Value<'a> {
     pub place: Place,
-    pub kind: Kind,
+    pub kind: Kind<'a>,
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Kind {
+pub(super) enum Kind<'a> {
     /// A scalar without quotes, which may be a number, a boolean or null.
-    Plain(Rc<str>),
-    Text(Rc<str>),
-    List(Rc<[Value]>),
+    Plain(Cow<'a, str>),
+    Text(Cow<'a, str>),
+    List(Rc<[Value<'a>]>),
     /// The keys are unique.
-    Map(Rc<[Entry]>),
+    Map(Rc<[Entry<'a>]>),
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Entry {
-    pub key: Rc<str>,
+pub(super) struct Entry<'a> {
+    pub key: Cow<'a, str>,
     pub place: Place,
-    pub value: Value,
+    pub value: Value<'a>,
 }
 
-/// Parses a whole file. One that is named `.json` must be JSON.
-pub(super) fn parse(file: &File) -> Result<Value, LoadError> {
-    parse_with(file, None)
+/// Parses a whole file of YAML or JSON.
+pub(super) fn parse(file: &File) -> Result<Value<'_>, LoadError> {
+    if json::is_json(file) { json::parse(file) } else { parse_yaml(file, None) }
 }
 
-/// Parses a file that is a list, with only one item in memory at a time.
-pub(crate) fn for_each_item(
-    file: &File,
-    mut read: impl FnMut(&Value) -> Result<(), LoadError>,
-) -> Result<(), LoadError> {
+/// Parses a file that is a YAML list, with only one item in memory at a time.
+pub(super) fn for_each_item(file: &File, add: Add<'_>) -> Result<(), LoadError> {
     // A syntax error is reported first, because it may be the reason why the item before it is invalid.
     let mut result = Ok(());
-    let mut sink = |item: Value| {
+    let mut sink = |item: Value<'_>| {
         if result.is_ok() {
-            result = read(&item);
+            result = add(&item, Vec::new());
         }
     };
-    parse_with(file, Some(&mut sink))?.items("the file")?;
+    parse_yaml(file, Some(&mut sink))?.items("the file")?;
     result
 }
 
 /// Receives the items of a top-level list, which then stays empty.
-type Sink<'s> = Option<&'s mut dyn FnMut(Value)>;
+type Sink<'s> = Option<&'s mut dyn FnMut(Value<'_>)>;
 
-fn parse_with(file: &File, sink: Sink<'_>) -> Result<Value, LoadError> {
-    let is_like_json = file.text.trim_start().starts_with(['{', '[']);
-    if is_like_json && (file.extension == "json" || serde_json::from_str::<IgnoredAny>(&file.text).is_ok()) {
-        check_json(&file.text, &file.start)?;
-        parse_yaml(&json_as_yaml(&file.text), &file.start, sink)
-    } else {
-        parse_yaml(&file.text, &file.start, sink)
+fn parse_yaml<'a>(File { text, start, .. }: &'a File, sink: Sink<'_>) -> Result<Value<'a>, LoadError> {
+    // YAML forbids these characters, but the parser does not check.
+    if let Some(at) = text.bytes().position(|byte| byte < b' ' && !byte.is_ascii_whitespace()) {
+        let place = start.plus_lines(text[..at].matches('\n').count());
+        return Err(place.error(SyntaxError::ControlCharacter { code: text.as_bytes()[at] }));
     }
-}
-
-pub(crate) fn check_json(text: &str, start: &Place) -> Result<(), LoadError> {
-    if let Err(error) = serde_json::from_str::<IgnoredAny>(text) {
-        let message = error.to_string();
-        let why = message.rsplit_once(" at line ").map_or(&*message, |(why, _)| why);
-        let place = start.plus_lines(error.line().saturating_sub(1));
-        return Err(place.error(SyntaxError::Json { reason: why.to_owned(), column: error.column() }));
-    }
-    Ok(())
-}
-
-/// Converts JSON to text that the YAML parser accepts, by replacing tabs and escaped UTF-16 surrogate pairs.
-fn json_as_yaml(json: &str) -> Cow<'_, str> {
-    if !json.contains('\t') && !json.contains("\\u") {
-        return json.into();
-    }
-    let pair = |text: &str| {
-        let unit = |at: usize| u16::from_str_radix(text.get(at..at + 6)?.strip_prefix("\\u")?, 16).ok();
-        char::decode_utf16([unit(0)?, unit(6)?]).next()?.ok().filter(|letter| letter.len_utf16() == 2)
-    };
-    let mut yaml = String::with_capacity(json.len());
-    let mut rest = json;
-    while let Some(at) = rest.find('\\') {
-        yaml.push_str(&rest[..at]);
-        rest = &rest[at..];
-        if let Some(letter) = pair(rest) {
-            yaml.push(letter);
-            rest = &rest[12..];
-        } else {
-            // In valid JSON a backslash is followed by an ASCII character.
-            yaml.push_str(&rest[..2]);
-            rest = &rest[2..];
-        }
-    }
-    yaml.push_str(rest);
-    yaml.replace('\t', " ").into()
-}
-
-fn parse_yaml(text: &str, start: &Place, sink: Sink<'_>) -> Result<Value, LoadError> {
     let parser = Parser::new_from_str(text);
     let mut reader =
         Reader { text, parser, start, sink, anchors: BTreeMap::new(), alias_bytes: 0, event_has_text: false };
@@ -144,7 +101,7 @@ struct Reader<'a, 's> {
     parser: Parser<'a, StrInput<'a>>,
     start: &'a Place,
     sink: Sink<'s>,
-    anchors: BTreeMap<usize, Value>,
+    anchors: BTreeMap<usize, Value<'a>>,
     alias_bytes: usize,
     /// Whether the span of the last event covers any characters.
     event_has_text: bool,
@@ -169,7 +126,7 @@ impl<'a> Reader<'a, '_> {
     }
 
     /// Reads the value that begins with `event`.
-    fn value(&mut self, event: Event<'a>, place: Place, depth: usize) -> Result<Value, LoadError> {
+    fn value(&mut self, event: Event<'a>, place: Place, depth: usize) -> Result<Value<'a>, LoadError> {
         check_depth(depth, &place)?;
         let (anchor, kind) = match event {
             Event::Alias(anchor) => {
@@ -181,7 +138,7 @@ impl<'a> Reader<'a, '_> {
             Event::Scalar(text, style, anchor, tag) => {
                 check_tag(tag.as_deref(), "str", &place)?;
                 let is_plain = style == ScalarStyle::Plain && tag.is_none();
-                (anchor, if is_plain { Kind::Plain(text.into()) } else { Kind::Text(text.into()) })
+                (anchor, if is_plain { Kind::Plain(text) } else { Kind::Text(text) })
             }
             Event::SequenceStart(anchor, tag) => {
                 check_tag(tag.as_deref(), "seq", &place)?;
@@ -200,7 +157,7 @@ impl<'a> Reader<'a, '_> {
         Ok(value)
     }
 
-    fn items(&mut self, depth: usize) -> Result<Vec<Value>, LoadError> {
+    fn items(&mut self, depth: usize) -> Result<Vec<Value<'a>>, LoadError> {
         let mut items = Vec::new();
         loop {
             match self.next()? {
@@ -216,7 +173,7 @@ impl<'a> Reader<'a, '_> {
         }
     }
 
-    fn entries(&mut self, depth: usize) -> Result<Vec<Entry>, LoadError> {
+    fn entries(&mut self, depth: usize) -> Result<Vec<Entry<'a>>, LoadError> {
         // The start of a mapping has no text of its own, unless it is a `{`.
         let is_in_braces = self.event_has_text;
         let mut entries = Vec::new();
@@ -250,12 +207,12 @@ impl<'a> Reader<'a, '_> {
                     return Err(place.error(SyntaxError::UnquotedComma { key: name.shown() }));
                 }
             }
-            if !keys.insert(Rc::clone(key)) {
+            if !keys.insert(key.clone()) {
                 return Err(place.error(SyntaxError::DuplicateKey { key: name.shown() }));
             } else if is_plain && &**key == "<<" {
                 merged = Some((entries.len(), value));
             } else {
-                entries.push(Entry { key: Rc::clone(key), place, value });
+                entries.push(Entry { key: key.clone(), place, value });
             }
         }
         if let Some((at, value)) = merged {
@@ -263,14 +220,14 @@ impl<'a> Reader<'a, '_> {
                 if let Kind::List(sources) = &value.kind { &sources[..] } else { std::slice::from_ref(&value) };
             let mut added = Vec::new();
             for source in sources {
-                added.extend(source.entries("<<")?.iter().filter(|it| keys.insert(Rc::clone(&it.key))).cloned());
+                added.extend(source.entries("<<")?.iter().filter(|it| keys.insert(it.key.clone())).cloned());
             }
             entries.splice(at..at, added);
         }
         Ok(entries)
     }
 
-    /// Charges an alias against the expansion limit. It shares its value's memory, but every use is traversed again.
+    /// Charges an alias against the expansion limit. It shares a collection's memory, but every use is traversed again.
     fn count_alias(&mut self, value: &Value, alias: &Place, depth: usize) -> Result<(), LoadError> {
         check_depth(depth, alias)?;
         self.alias_bytes += VALUE_BYTES + value.scalar().map_or(0, str::len);
@@ -300,7 +257,7 @@ fn check_tag(tag: Option<&Tag>, allowed: &str, place: &Place) -> Result<(), Load
 }
 
 /// In these methods, `name` identifies the value in error messages.
-impl Value {
+impl<'a> Value<'a> {
     pub(super) fn is_null(&self) -> bool {
         matches!(&self.kind, Kind::Plain(text) if matches!(&**text, "" | "~" | "null" | "Null" | "NULL"))
     }
@@ -322,7 +279,7 @@ impl Value {
         number.ok_or_else(|| self.invalid(name, format_args!("a whole number from {min} to {max}")))
     }
 
-    pub(super) fn items(&self, name: &str) -> Result<&[Value], LoadError> {
+    pub(super) fn items(&self, name: &str) -> Result<&[Value<'a>], LoadError> {
         match &self.kind {
             Kind::List(items) => Ok(items),
             _ if self.is_null() => Ok(&[]),
@@ -330,7 +287,7 @@ impl Value {
         }
     }
 
-    pub(super) fn entries(&self, name: &str) -> Result<&[Entry], LoadError> {
+    pub(super) fn entries(&self, name: &str) -> Result<&[Entry<'a>], LoadError> {
         match &self.kind {
             Kind::Map(entries) => Ok(entries),
             _ if self.is_null() => Ok(&[]),
@@ -453,17 +410,17 @@ pub(super) fn hint<'a>(typed: &str, known: impl Iterator<Item = &'a str>) -> Str
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Fields<'a> {
     pub place: &'a Place,
-    entries: &'a [Entry],
+    entries: &'a [Entry<'a>],
 }
 
 impl<'a> Fields<'a> {
     /// The field, even if it is null.
-    pub(super) fn given(&self, name: &str) -> Option<&'a Value> {
+    pub(super) fn given(&self, name: &str) -> Option<&'a Value<'a>> {
         self.entries.iter().find(|entry| &*entry.key == name).map(|entry| &entry.value)
     }
 
     /// The field, unless it is null.
-    pub(super) fn get(&self, name: &str) -> Option<&'a Value> {
+    pub(super) fn get(&self, name: &str) -> Option<&'a Value<'a>> {
         self.given(name).filter(|value| !value.is_null())
     }
 
@@ -480,11 +437,11 @@ impl<'a> Fields<'a> {
         found.map_or(Ok(()), |(name, value)| Err(value.place.error(FieldError::Needs { name, needed })))
     }
 
-    pub(super) fn required(&self, name: &str) -> Result<&'a Value, LoadError> {
+    pub(super) fn required(&self, name: &str) -> Result<&'a Value<'a>, LoadError> {
         self.given(name).ok_or_else(|| self.place.error(FieldError::Missing { name: name.to_owned() }))
     }
 
-    pub(super) fn items(&self, name: &str) -> Result<&'a [Value], LoadError> {
+    pub(super) fn items(&self, name: &str) -> Result<&'a [Value<'a>], LoadError> {
         self.get(name).map_or(Ok(&[][..]), |value| value.items(name))
     }
 }

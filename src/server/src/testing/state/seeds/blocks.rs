@@ -31,16 +31,16 @@ struct Block {
 
 impl Block {
     /// Moves encoded records into the spool.
-    fn write(spool: &Arc<Spool>, records: &mut Vec<u8>) -> Block {
+    fn write(spool: &Arc<Spool>, records: &mut Vec<u8>) -> io::Result<Block> {
         let mut compressed = Vec::new();
         let is_compressed = records.len() >= COMPRESSED_BYTES_MIN
             && compression::compress(Compression::of(CompressionType::Lz4), records, &mut compressed).is_ok();
         let bytes = if is_compressed { &mut compressed } else { &mut *records };
         let sum = checksum(bytes);
         bytes.extend_from_slice(&sum);
-        let (position, length) = (spool.append(bytes), bytes.len() as u32);
+        let (position, length) = (spool.append(bytes)?, bytes.len() as u32);
         records.clear();
-        Block { spool: Arc::clone(spool), position, length, is_compressed }
+        Ok(Block { spool: Arc::clone(spool), position, length, is_compressed })
     }
 
     fn read(&self) -> io::Result<Vec<u8>> {
@@ -74,26 +74,25 @@ impl BlockWriter {
         BlockWriter { spool, written: Blocks::default(), pending: Vec::new(), partition: None }
     }
 
-    pub fn push(&mut self, record: &Entry<'_>) {
+    pub fn push(&mut self, record: &Entry<'_>) -> io::Result<()> {
         self.partition = record.partition.filter(|_| self.pending.is_empty() || self.partition == record.partition);
         self.written.partition_max = self.written.partition_max.max(record.partition.unwrap_or(0) as usize);
         self.written.records += 1;
         record.encode(&mut self.pending);
-        if self.pending.len() >= BLOCK_BYTES {
-            self.flush();
-        }
+        if self.pending.len() >= BLOCK_BYTES { self.flush() } else { Ok(()) }
     }
 
-    pub fn finish(mut self) -> Blocks {
+    pub fn finish(mut self) -> io::Result<Blocks> {
         if !self.pending.is_empty() {
-            self.flush();
+            self.flush()?;
         }
-        self.written
+        Ok(self.written)
     }
 
-    fn flush(&mut self) {
+    fn flush(&mut self) -> io::Result<()> {
         self.written.encoded_bytes += self.pending.len();
-        self.written.blocks.push((Block::write(&self.spool, &mut self.pending), self.partition));
+        self.written.blocks.push((Block::write(&self.spool, &mut self.pending)?, self.partition));
+        Ok(())
     }
 }
 
@@ -126,11 +125,11 @@ impl Blocks {
         if self.partition_max >= count {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "it has too few partitions"));
         }
-        let Some((first, _)) = self.blocks.first().filter(|_| count > 1) else {
+        if self.blocks.is_empty() || count == 1 {
             return Ok((0..count).map(|_| self.all()).collect());
-        };
+        }
         let mut sorter = Sorter {
-            spool: first.spool.sibling(),
+            spool: Spool::new(),
             window: Vec::with_capacity(window_bytes.min(self.encoded_bytes)),
             index: Vec::new(),
             partitions: vec![Vec::new(); count],
@@ -138,13 +137,13 @@ impl Blocks {
         let mut round_robin = (0..count).cycle();
         for (block, partition) in &self.blocks {
             if let Some(partition) = partition {
-                sorter.flush();
+                sorter.flush()?;
                 sorter.partitions[*partition as usize].push(block.clone());
                 continue;
             }
             let bytes = block.read()?;
             if sorter.window.len() + bytes.len() > window_bytes {
-                sorter.flush();
+                sorter.flush()?;
             }
             sorter.add(&bytes, |record| match (record.partition, &record.key) {
                 (Some(index), _) => index as usize,
@@ -152,7 +151,7 @@ impl Blocks {
                 (None, None) => round_robin.next().unwrap_or(0),
             })?;
         }
-        sorter.flush();
+        sorter.flush()?;
         Ok(sorter.partitions.into_iter().map(Cursor::new).collect())
     }
 }
@@ -176,17 +175,18 @@ impl Sorter {
         Ok(())
     }
 
-    fn flush(&mut self) {
+    fn flush(&mut self) -> io::Result<()> {
         self.index.sort_unstable_by_key(|(partition, range)| (*partition, range.start));
         let mut pending = Vec::new();
         let mut records = self.index.drain(..).peekable();
         while let Some((partition, range)) = records.next() {
             pending.extend_from_slice(&self.window[range.start as usize..range.end as usize]);
             if pending.len() >= BLOCK_BYTES || records.peek().is_none_or(|(next, _)| *next != partition) {
-                self.partitions[partition as usize].push(Block::write(&self.spool, &mut pending));
+                self.partitions[partition as usize].push(Block::write(&self.spool, &mut pending)?);
             }
         }
         self.window.clear();
+        Ok(())
     }
 }
 
@@ -234,14 +234,14 @@ mod tests {
 
     #[test]
     fn a_flipped_bit_in_any_byte_of_a_block_is_detected() {
-        let spool = Spool::new(Vec::new());
+        let spool = Spool::new();
         for size in [10, COMPRESSED_BYTES_MIN] {
-            let block = Block::write(&spool, &mut vec![7; size]);
+            let block = Block::write(&spool, &mut vec![7; size]).unwrap();
             assert_eq!(block.read().unwrap(), vec![7; size]);
             for at in 0..block.length as usize {
                 let mut bytes = spool.read(block.position, block.length as usize).unwrap();
                 bytes[at] ^= 1;
-                let changed = Block { position: spool.append(&bytes), ..block.clone() };
+                let changed = Block { position: spool.append(&bytes).unwrap(), ..block.clone() };
                 assert_eq!(changed.read().unwrap_err().kind(), io::ErrorKind::InvalidData);
             }
         }
@@ -249,7 +249,7 @@ mod tests {
 
     #[test]
     fn sorting_keeps_the_order_of_each_partition_across_windows() {
-        let mut writer = BlockWriter::new(Spool::new(vec![std::env::temp_dir()]));
+        let mut writer = BlockWriter::new(Spool::new());
         let (mut expected, mut round_robin) = (vec![Vec::new(); 5], (0..5).cycle());
         for number in 0..2000 {
             let value = Some(Field { schema: None, bytes: vec![0; 1000].into() });
@@ -264,10 +264,10 @@ mod tests {
             } else {
                 round_robin.next().unwrap()
             };
-            writer.push(&record);
+            writer.push(&record).unwrap();
             expected[partition].push(number);
         }
-        let blocks = writer.finish();
+        let blocks = writer.finish().unwrap();
         let mut found = vec![Vec::new(); 5];
         for (mut cursor, numbers) in blocks.sort(5, &[42], 3 * BLOCK_BYTES).unwrap().into_iter().zip(&mut found) {
             let mut collect = |record: &Entry<'_>| {

@@ -39,19 +39,6 @@ impl Field<'_> {
 }
 
 impl<'a> Entry<'a> {
-    pub fn of(record: &'a Record) -> Entry<'a> {
-        let field = |it: &'a Payload| Field { schema: it.schema, bytes: Cow::Borrowed(&it.bytes) };
-        Entry {
-            key: record.key.as_ref().map(field),
-            value: record.value.as_ref().map(field),
-            headers: record.headers.iter().map(|(key, value)| (key.into(), value.as_deref().map(Cow::from))).collect(),
-            partition: record.partition,
-            timestamp_ms: record.timestamp_ms,
-            offset: record.offset,
-            is_log_append_time: record.is_log_append_time,
-        }
-    }
-
     pub fn to_record(&self) -> Record {
         let payload = |it: &Field<'_>| Payload { schema: it.schema, bytes: it.bytes.to_vec() };
         Record {

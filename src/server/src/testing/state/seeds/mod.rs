@@ -4,7 +4,7 @@
 
 pub mod blocks;
 pub mod entry;
-pub mod scan;
+pub mod split;
 pub mod spool;
 
 use ottla_base::ids::Uuid;
