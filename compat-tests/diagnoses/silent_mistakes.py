@@ -10,7 +10,7 @@ import sys
 import time
 from typing import Any
 from urllib.error import HTTPError
-from urllib.request import ProxyHandler, build_opener
+from urllib.request import ProxyHandler, Request, build_opener
 
 from confluent_kafka import (
     OFFSET_END,
@@ -221,8 +221,9 @@ def swallows_rejected_schema() -> None:
     subject = f"{os.environ['SCHEMA_REGISTRY_URL'].split(',')[0]}/subjects/{TOPIC}-value"
     for path, avro_type in (("", "int"), ("/versions", "int"), ("/versions", "string")):
         body = json.dumps({"schema": json.dumps(avro_type)}).encode()
+        request = Request(subject + path, body, {"Content-Type": "application/json"})
         with contextlib.suppress(HTTPError):
-            build_opener(ProxyHandler({})).open(subject + path, body, timeout=120).close()
+            build_opener(ProxyHandler({})).open(request, timeout=120).close()
 
 
 def no_client() -> None:

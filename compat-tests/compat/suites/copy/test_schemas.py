@@ -33,7 +33,9 @@ def test_ids_versions_and_references_on_three_nodes(stage):
     subjects = ["customer.avsc", "customer.json", "customer.proto", *(f"{topic}-value" for topic in orders.TOPICS)]
     same(registry.get("/subjects"), subjects)
     for subject in subjects:
-        found, wanted = (each.get(f"/subjects/{subject}/versions/latest") for each in (registry, stage.source.registry))
+        # A seed stores Protobuf in its own layout, so the descriptors are compared.
+        latest = f"/subjects/{subject}/versions/latest?format=serialized"
+        found, wanted = (each.get(latest) for each in (registry, stage.source.registry))
         # `ts` is the time of the registration.
         same(found | {"ts": 0}, wanted | {"ts": 0})
     assert registry.register("new-value", {"schema": '"long"'}) > 100_020

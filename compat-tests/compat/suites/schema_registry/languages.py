@@ -27,6 +27,8 @@ FIRST, NESTED = "shop.Order", "shop.Shelf.Gift"
 # themselves can be looked up.
 DERIVING = [("confluent-go", "JSON"), ("confluent-node", "AVRO"), ("confluent-node", "JSON")]
 DERIVING += [(name, "PROTOBUF") for name in ("confluent-python", "confluent-go", "confluent-node")]
+# Without normalization, a descriptor's maps are stored as explicit entries, which the clients for Go cannot parse.
+SENDING_DESCRIPTORS = ("confluent-python", "confluent-node")
 
 
 @dataclass(frozen=True)
@@ -71,6 +73,8 @@ def exchange(node: RegistryProcess, names: list[str], report: summary.Report) ->
         own = [job for job in jobs if job.writer == name and not job.skip_reason(name)]
         deriving = [job for job in own if job.how == "lookup" and (name, job.type) in DERIVING]
         for job in own:
+            if job.type == "PROTOBUF" and name in SENDING_DESCRIPTORS:
+                node.registry.call(f"PUT /config/{job.topic}-value", {"normalize": True})
             if job.how != "register" and job not in deriving:
                 register_the_files(node.registry, job)
         run(node, name, "encode", deriving, how="register")
