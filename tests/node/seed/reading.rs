@@ -267,6 +267,17 @@ fn json_lines_keep_every_character_and_ignore_decoded_fields() {
 }
 
 #[test]
+fn a_copy_with_decoded_fields_loads_with_a_warning() {
+    let seed = b"topics: [{name: t, keep_offsets: true, records_file: r}]";
+    for (fields, warnings) in [(r#""value_decoded":"edited""#, 1), (r#""key":"{\"value_decoded\":1}""#, 0)] {
+        let line = format!(r#"{{"partition":0,"offset":3,"value_base64":"YQ==",{fields}}}"#);
+        let loaded = load(&[("s.yaml", seed), ("r", line.as_bytes())], |_| ()).unwrap();
+        assert_eq!(loaded.records[0].value, payload(b"a"));
+        assert_eq!(loaded.warnings.iter().filter(|it| it.contains("still served unchanged")).count(), warnings);
+    }
+}
+
+#[test]
 fn a_json_line_has_the_same_result_as_an_item_of_a_yaml_list() {
     let fields = [
         r#""value":"é\n","key":"null","topic":"x","timestamp":1"#,

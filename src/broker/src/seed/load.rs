@@ -20,6 +20,10 @@ pub const VARIABLE: &str = "OTTLA_SEED_FILE";
 pub const TOPICS_VARIABLE: &str = "KAFKA_CREATE_TOPICS";
 pub const SEPARATOR_VARIABLE: &str = "KAFKA_CREATE_TOPICS_SEPARATOR";
 const FIELDS: [&str; 4] = ["topics", "schemas", "groups", "schema_registry"];
+/// To detect an edit of those fields, every record would have to be decoded exactly as the earlier release did.
+const DECODED_WARNING: &str = "The seed's records have key_decoded or value_decoded, which are ignored. A value that \
+    was edited there is still served unchanged, from key_base64 or value_base64. Remove the decoded fields, or make \
+    the copy again, with --mask to hide a value.";
 
 #[derive(Debug)]
 pub struct Sources<'a> {
@@ -186,6 +190,7 @@ impl Loader<'_> {
             now_ms: self.sources.now_ms,
             bytes: &mut self.bytes,
             collector: Collector::new(spool),
+            has_decoded: false,
         };
         fields.items("records")?.iter().try_for_each(|record| records.add(record))?;
         let paths = match fields.get("records_file") {
@@ -195,6 +200,9 @@ impl Loader<'_> {
         };
         for path in paths {
             records.add_file(text::Reader::open(&dir.join(path.text("records_file")?), Some(&path.place))?)?;
+        }
+        if records.has_decoded && !self.loaded.warnings.iter().any(|it| it == DECODED_WARNING) {
+            self.loaded.warnings.push(DECODED_WARNING.to_owned());
         }
         topic.kept_offsets = records.kept_offsets.map(KeptOffsets::into_ranges);
         let content =

@@ -55,6 +55,8 @@ pub(super) struct Records<'a> {
     /// The total size of the records read so far, across all topics.
     pub bytes: &'a mut usize,
     pub collector: Collector,
+    /// Whether a record has `key_decoded` or `value_decoded`, as the copies of earlier releases do.
+    pub has_decoded: bool,
 }
 
 /// Describes the values that are allowed instead of an invalid one.
@@ -83,6 +85,7 @@ impl Records<'_> {
         if fields.given("value").is_none() && fields.given("value_base64").is_none() {
             return Err(fields.place.error(RecordError::MissingValue));
         }
+        self.has_decoded |= fields.given("key_decoded").is_some() || fields.given("value_decoded").is_some();
         let partition = fields.get("partition").map(|it| it.number("partition", 0, self.partitions - 1)).transpose()?;
         let record = Entry {
             key: payload(fields, ["key", "key_base64"], self.key_schema.as_ref())?,
