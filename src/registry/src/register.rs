@@ -156,8 +156,8 @@ impl SchemaRequest {
         ConfiguredMetadata::of(&state.settings(Some(subject), self.strictness))
     }
 
-    /// Runs `find` by the request's rules, and by meaning for the versions that are not [exact](Stored::is_exact). A match
-    /// among those gives way only to an exact version, so that a producer keeps the id that it had before an upgrade.
+    /// Runs `find` by the request's rules, and by meaning for the versions that are not [exact](Stored::is_exact).
+    /// A match among those gives way only to an exact version, so that a producer keeps its id after an upgrade.
     fn find_keeping_ids<'a>(
         self,
         state: &'a State,

@@ -23,8 +23,8 @@ from .stage import TIMEOUT_SECONDS, Body, Registry, RegistryProcess, reference
 # The suffix of each type's files, and the name by which an order refers to the customer.
 TYPES = {"AVRO": ("avsc", "shop.Customer"), "JSON": ("json", "customer.json"), "PROTOBUF": ("proto", "customer.proto")}
 FIRST, NESTED = "shop.Order", "shop.Shelf.Gift"
-# These clients derive a schema from the value, without references, or spell it unlike the file. Only what they registered
-# themselves can be looked up.
+# These clients derive a schema from the value, without references, or spell it unlike the file. Only what they
+# registered themselves can be looked up.
 DERIVING = [("confluent-go", "JSON"), ("confluent-node", "AVRO"), ("confluent-node", "JSON")]
 DERIVING += [(name, "PROTOBUF") for name in ("confluent-python", "confluent-go", "confluent-node")]
 # Without normalization, a descriptor's maps are stored as explicit entries, which the clients for Go cannot parse.
