@@ -141,6 +141,11 @@ def pip() -> list[str | Path]:
     return [ensure("pip", [sys.version], install) / "bin" / "python", "-m", "pip", "--disable-pip-version-check"]
 
 
+def pip_install(package: str, folder: Path, *options: str) -> None:
+    install = ["python3", "-m", "pip", "install", "-q", "--only-binary", ":all:"]
+    command([*install, *options, "--target", folder, package], tries=3)
+
+
 def virtual_environment(name: str, requirements: Path) -> Path:
     """Returns the interpreter of a cached virtual environment with the pinned requirements."""
 

@@ -57,21 +57,15 @@ def binary_name(target: str) -> str:
     return "ottla.exe" if is_for_windows(target) else "ottla"
 
 
-def pip_install(package: str, folder: Path) -> None:
-    cache.command(
-        ["python3", "-m", "pip", "install", "-q", "--only-binary", ":all:", "--target", folder, package], tries=3
-    )
-
-
 def zig() -> Path:
-    return cache.ensure("zig", [ZIG], lambda folder: pip_install(ZIG, folder)) / "ziglang"
+    return cache.ensure("zig", [ZIG], lambda folder: cache.pip_install(ZIG, folder)) / "ziglang"
 
 
 def macos_libraries() -> Path:
     """Builds a substitute for Apple's SDK, with which a function that is missing from macOS 11 fails to link."""
 
     def install(folder: Path) -> None:
-        pip_install(ZIG_WITH_MACOS_11, folder / "zig")
+        cache.pip_install(ZIG_WITH_MACOS_11, folder / "zig")
         (folder / "usr/lib").mkdir(parents=True)
         # Rust links all four libraries. No iconv function is called, and libc and libm are aliases of libSystem in the
         # real SDK too.

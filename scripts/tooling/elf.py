@@ -1,18 +1,13 @@
-"""Reads what a Linux binary needs from the system that runs it, and derives the labels of its packages from that.
-
-The layouts are those of the System V ABI for 64-bit little-endian files, and of the LSB for symbol versions.
-"""
+"""Reads what a Linux binary needs from the system that runs it, and derives the labels of its packages from that."""
 
 import re
-import struct
-from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import NamedTuple
+
+from .executables import FormatError as FormatError
+from .executables import lief
 
 MAGIC_64_BIT_LITTLE_ENDIAN = b"\x7fELF\x02\x01"
 OS_ABIS_OF_LINUX = (0, 3)
-PT_LOAD, PT_DYNAMIC, PT_INTERP = 1, 2, 3
-DT_NEEDED, DT_STRTAB, DT_VERNEED, DT_VERNEEDNUM = 1, 5, 0x6FFF_FFFE, 0x6FFF_FFFF
 LOADERS = {
     "/lib64/ld-linux-x86-64.so.2": "glibc",
     "/lib/ld-linux-aarch64.so.1": "glibc",
@@ -28,17 +23,6 @@ SYSTEM_LIBRARIES = {
 GLIBC_MINOR_MIN = 17
 # These symbol versions are not named after the release of glibc that introduced them.
 GLIBC_MINOR_OF = {"GLIBC_ABI_DT_RELR": 36}
-
-
-class FormatError(Exception):
-    """The file is not a 64-bit Linux binary, or is truncated."""
-
-
-class Segment(NamedTuple):
-    kind: int
-    offset: int
-    address: int
-    size: int
 
 
 @dataclass(frozen=True)
@@ -88,55 +72,12 @@ def glibc_minor_of(symbol_version: str) -> int | None:
 
 
 def read(binary: bytes) -> Program:
-    try:
-        magic, os_abi, machine, table, entry_bytes, entries = struct.unpack_from("<6sxB10xH12xQ14xHH", binary)
-        if magic != MAGIC_64_BIT_LITTLE_ENDIAN or os_abi not in OS_ABIS_OF_LINUX:
-            raise FormatError("it has the header of another platform")
-        starts = (table + index * entry_bytes for index in range(entries))
-        segments = [Segment(*struct.unpack_from("<I4xQQ8xQ", binary, start)) for start in starts]
-        interpreter = next((string(binary, it.offset) for it in segments if it.kind == PT_INTERP), None)
-        return Program(machine, interpreter, *dynamic_needs(binary, segments))
-    except (struct.error, ValueError, KeyError, OverflowError) as error:
-        raise FormatError("it is truncated or corrupt") from error
-
-
-def dynamic_needs(binary: bytes, segments: list[Segment]) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Returns the libraries and the symbol versions. Like the loader, it does not depend on section headers."""
-    entries = [
-        struct.unpack_from("<QQ", binary, start)
-        for segment in segments
-        if segment.kind == PT_DYNAMIC
-        for start in range(segment.offset, segment.offset + segment.size, 16)
-    ]
-    tags = dict(entries)
-    if DT_NEEDED not in tags:
-        return (), ()
-    strings = file_offset(segments, tags[DT_STRTAB])
-    libraries = tuple(string(binary, strings + value) for tag, value in entries if tag == DT_NEEDED)
-    if DT_VERNEED not in tags:
-        return libraries, ()
-    names = version_names(binary, file_offset(segments, tags[DT_VERNEED]), tags[DT_VERNEEDNUM])
-    return libraries, tuple(string(binary, strings + name) for name in names)
-
-
-def version_names(binary: bytes, library: int, library_count: int) -> Iterator[int]:
-    """Yields the offset in the string table of each version that is required of a library."""
-    for _ in range(library_count):
-        version_count, to_first, to_next_library = struct.unpack_from("<2xH4xII", binary, library)
-        version = library + to_first
-        for _ in range(version_count):
-            name, to_next_version = struct.unpack_from("<8xII", binary, version)
-            yield name
-            version += to_next_version
-        library += to_next_library
-
-
-def file_offset(segments: list[Segment], address: int) -> int:
-    for segment in segments:
-        if segment.kind == PT_LOAD and segment.address <= address < segment.address + segment.size:
-            return segment.offset + address - segment.address
-    raise ValueError(f"no segment contains the address {address:#x}")
-
-
-def string(binary: bytes, start: int) -> str:
-    return binary[start : binary.index(b"\0", start)].decode()
+    parsed = binary.startswith(MAGIC_64_BIT_LITTLE_ENDIAN) and lief().ELF.parse(binary)
+    if not parsed or parsed.header.identity[7] not in OS_ABIS_OF_LINUX:
+        raise FormatError("it has the header of another platform")
+    ends = [parsed.header.section_header_offset, *(it.file_offset + it.physical_size for it in parsed.segments)]
+    if len(parsed.segments) != parsed.header.numberof_segments or max(ends) > len(binary):
+        raise FormatError("it is truncated or corrupt")
+    versions = (it.name for library in parsed.symbols_version_requirement for it in library.get_auxiliary_symbols())
+    machine = parsed.header.machine_type.value
+    return Program(machine, parsed.interpreter or None, tuple(parsed.libraries), tuple(versions))

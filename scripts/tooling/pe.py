@@ -1,12 +1,8 @@
-"""Checks a Windows binary for defects that would prevent it from starting, or weaken its protection.
+"""Checks a Windows binary for defects that would prevent it from starting, or weaken its protection."""
 
-The layouts are those of Microsoft's "PE Format" specification, for 64-bit images (PE32+).
-"""
+from typing import Any
 
-import itertools
-import struct
-from collections.abc import Iterator
-from typing import NamedTuple
+from .executables import lief
 
 # Windows 10 1809 and Server 2019 have all of these. MinGW's DLLs and the Visual C++ runtime are not part of Windows.
 LIBRARIES = {
@@ -34,68 +30,33 @@ LIBRARIES = {
 MACHINE_AMD64, PE32_PLUS, SUBSYSTEM_CONSOLE = 0x8664, 0x20B, 3
 FILE_EXECUTABLE, FILE_DLL = 0x2, 0x2000
 PROTECTIONS = {"64-bit ASLR (HIGH_ENTROPY_VA)": 0x20, "ASLR (DYNAMIC_BASE)": 0x40, "DEP (NX_COMPAT)": 0x100}
-DIRECTORY_IMPORTS, DIRECTORY_RELOCATIONS = 1, 5
-FILE_HEADER = struct.Struct("<4sHH12xHH")
 
 
-class Headers(NamedTuple):
-    machine: int
-    optional_header_offset: int
-    section_offsets: range
-
-
-def headers(binary: bytes) -> Headers | None:
-    """Returns None unless the bytes begin a 64-bit Windows program."""
-    try:
-        magic, start = struct.unpack_from("<2s58xI", binary)
-        signature, machine, sections, optional_bytes, flags = FILE_HEADER.unpack_from(binary, start)
-        optional = start + FILE_HEADER.size
-        [kind] = struct.unpack_from("<H", binary, optional)
-    except struct.error:
+def read(binary: bytes, machine: int = MACHINE_AMD64) -> Any:
+    """Returns LIEF's `PE.Binary`, or None unless the bytes begin a 64-bit Windows program for this machine."""
+    program = lief().PE.parse(binary)
+    if not program or (program.header.machine.value, program.optional_header.magic.value) != (machine, PE32_PLUS):
         return None
-    if (magic, signature, kind) != (b"MZ", b"PE\0\0", PE32_PLUS) or flags & FILE_DLL or not flags & FILE_EXECUTABLE:
-        return None
-    table = optional + optional_bytes
-    return Headers(machine, optional, range(table, table + 40 * sections, 40))
+    return program if program.header.characteristics & (FILE_EXECUTABLE | FILE_DLL) == FILE_EXECUTABLE else None
+
+
+def foreign_libraries(program: Any) -> list[str]:
+    """Returns the lowercase names of the DLLs that the program loads and that Windows lacks."""
+    return sorted({library.name.lower() for library in program.imports} - LIBRARIES)
 
 
 def faults(binary: bytes) -> list[str]:
-    head = headers(binary)
-    if not head or head.machine != MACHINE_AMD64:
+    if not (program := read(binary)):
         return ["it is not a Windows program for x86-64"]
-    try:
-        subsystem, protections = struct.unpack_from("<HH", binary, head.optional_header_offset + 68)
-        foreign = sorted(set(imports(binary, head)) - LIBRARIES)
-        relocations = directory(binary, head, DIRECTORY_RELOCATIONS)
-    except (struct.error, ValueError):
-        return ["it is truncated or corrupt"]
+    is_intact, cause = lief().PE.check_layout(program)
+    if not is_intact:
+        return [f"it is truncated or corrupt: {cause}"]
+    subsystem, protections = program.optional_header.subsystem.value, program.optional_header.dll_characteristics
+    foreign = foreign_libraries(program)
     found = [f"it loads {name}, which is not among the system's DLLs in scripts/tooling/pe.py" for name in foreign]
     found += [f"it does not enable {name}" for name, bit in PROTECTIONS.items() if not protections & bit]
-    if not relocations:
+    if not program.relocation_dir.rva:
         found.append("it has no relocations, which ASLR needs")
     if subsystem != SUBSYSTEM_CONSOLE:
         found.append(f"its subsystem is {subsystem}, not the console ({SUBSYSTEM_CONSOLE})")
     return found
-
-
-def imports(binary: bytes, head: Headers) -> Iterator[str]:
-    """Yields the lowercase names of the DLLs that Windows loads with the program."""
-    for entry in itertools.count(file_offset(binary, head, directory(binary, head, DIRECTORY_IMPORTS)), 20):
-        [name] = struct.unpack_from("<12xI", binary, entry)
-        if not name:
-            return
-        start = file_offset(binary, head, name)
-        yield binary[start : binary.index(b"\0", start)].decode().lower()
-
-
-def directory(binary: bytes, head: Headers, index: int) -> int:
-    """Returns the relative virtual address of a data directory, or 0 if the program has none."""
-    return int(struct.unpack_from("<I", binary, head.optional_header_offset + 112 + 8 * index)[0])
-
-
-def file_offset(binary: bytes, head: Headers, address: int) -> int:
-    for section in head.section_offsets:
-        first, size, offset = struct.unpack_from("<12x3I", binary, section)
-        if first <= address < first + size:
-            return int(offset + address - first)
-    raise ValueError(f"no section contains the address {address:#x}")

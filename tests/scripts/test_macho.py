@@ -10,14 +10,15 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "scripts"))
 from tooling import macho
 
 CODE_BYTES = 5000
+LC_SYMTAB, LC_LOAD_DYLIB, LC_CODE_SIGNATURE, LC_BUILD_VERSION = 0x2, 0xC, 0x1D, 0x32
 
 
 def binary(library="/usr/lib/libSystem.B.dylib", oldest=11, sdk=11, strings=4096, signed=True):
     commands = [
-        struct.pack("<6I128s", macho.LC_LOAD_DYLIB, 152, 24, 0, 0, 0, library.encode()),
-        struct.pack("<6I", macho.LC_BUILD_VERSION, 24, 1, oldest << 16, sdk << 16, 0),
-        struct.pack("<6I", macho.LC_SYMTAB, 24, 0, 0, strings, 0),
-    ] + [struct.pack("<4I", macho.LC_CODE_SIGNATURE, 16, CODE_BYTES, 0)] * signed
+        struct.pack("<6I128s", LC_LOAD_DYLIB, 152, 24, 0, 0, 0, library.encode()),
+        struct.pack("<6I", LC_BUILD_VERSION, 24, 1, oldest << 16, sdk << 16, 0),
+        struct.pack("<6I", LC_SYMTAB, 24, 0, 0, strings, 0),
+    ] + [struct.pack("<4I", LC_CODE_SIGNATURE, 16, CODE_BYTES, 0)] * signed
     header = macho.MAGIC + struct.pack("<7I", macho.CPU_TYPE_ARM64, 0, 2, len(commands), 0, 0, 0)
     code = (header + b"".join(commands)).ljust(CODE_BYTES, b"\0")
     directory = struct.pack(">9I4B", 0xFADE0C02, 0, 0, 0, 40, 0, 0, 2, CODE_BYTES, 32, 2, 0, 12)

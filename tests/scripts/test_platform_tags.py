@@ -22,6 +22,8 @@ PACKAGES = load("packages")
 LINUX, ARM, MACOS = "x86_64-unknown-linux-musl", "aarch64-unknown-linux-musl", "aarch64-apple-darwin"
 GLIBC, MUSL = "/lib64/ld-linux-x86-64.so.2", "/lib/ld-musl-x86_64.so.1"
 BASE, STRINGS, VERSIONS, DYNAMIC, SIZE = 0x400000, 256, 1024, 2048, 4096
+PT_LOAD, PT_DYNAMIC, PT_INTERP = 1, 2, 3
+DT_NEEDED, DT_STRTAB, DT_STRSZ, DT_VERNEED, DT_VERNEEDNUM = 1, 5, 10, 0x6FFF_FFFE, 0x6FFF_FFFF
 
 
 def linux_binary(interpreter=None, libraries=(), versions=(), machine=62):
@@ -29,13 +31,13 @@ def linux_binary(interpreter=None, libraries=(), versions=(), machine=62):
     strings = b"\0" + b"".join(name.encode() + b"\0" for name in [interpreter or "", *libraries, *versions])
     offset = {name: strings.index(f"\0{name}\0".encode()) + 1 for name in [*libraries, *versions]}
     needs = b"".join(struct.pack("<2H3I8x2I", 1, 1, 0, 16, 32, offset[name], 0) for name in versions)
-    tags = [*((elf.DT_NEEDED, offset[name]) for name in libraries), (elf.DT_STRTAB, BASE + STRINGS)]
-    tags += [(elf.DT_VERNEED, BASE + VERSIONS), (elf.DT_VERNEEDNUM, len(versions))] * bool(versions)
+    tags = [*((DT_NEEDED, offset[name]) for name in libraries), (DT_STRTAB, BASE + STRINGS), (DT_STRSZ, len(strings))]
+    tags += [(DT_VERNEED, BASE + VERSIONS), (DT_VERNEEDNUM, len(versions))] * bool(versions)
     dynamic = b"".join(struct.pack("<QQ", *tag) for tag in [*tags, (0, 0)])
-    segments = [(elf.PT_LOAD, 0, SIZE), (elf.PT_DYNAMIC, DYNAMIC, len(dynamic))]
-    segments += [(elf.PT_INTERP, STRINGS + 1, 0)] * bool(interpreter)
+    segments = [(PT_LOAD, 0, SIZE), (PT_DYNAMIC, DYNAMIC, len(dynamic))]
+    segments += [(PT_INTERP, STRINGS + 1, len(interpreter) + 1)] if interpreter else []
     content = struct.pack("<6s12xH12xQ14xHH6x", elf.MAGIC_64_BIT_LITTLE_ENDIAN, machine, 64, 56, len(segments))
-    content += b"".join(struct.pack("<I4xQQ8xQ16x", kind, at, BASE + at, size) for kind, at, size in segments)
+    content += b"".join(struct.pack("<I4xQQ8xQQ8x", kind, at, BASE + at, size, size) for kind, at, size in segments)
     for start, part in ((STRINGS, strings), (VERSIONS, needs), (DYNAMIC, dynamic), (SIZE, b"")):
         content = content.ljust(start, b"\0") + part
     return content
@@ -88,6 +90,8 @@ class PlatformTags(unittest.TestCase):
             (static[:4] + b"\x01" + static[5:], LINUX, "another platform"),
             (static[:7] + b"\x09" + static[8:], LINUX, "another platform"),
             (GLIBC_2_34[:DYNAMIC], LINUX, "truncated"),
+            (static[:100], LINUX, "truncated"),
+            (mac[:200], MACOS, "cut short"),
             (static, "x86_64-pc-windows-gnu", "not a Windows binary"),
             (mac, "x86_64-apple-darwin", "not a macOS binary for amd64"),
             (test_macho.binary(oldest=13), MACOS, "needs macOS 13.0"),

@@ -49,7 +49,7 @@ def gathered(binaries: Path | None) -> Iterator[Release]:
 def stand_ins(folder: Path, checkout: Path) -> Path:
     """Only this machine's binary is a program. The others are headers, which take no time to compress."""
     commit = images.commit(checkout).encode()
-    exe = struct.pack("<2s58xI4sH16xHH", b"MZ", 64, b"PE", pe.MACHINE_AMD64, pe.FILE_EXECUTABLE, pe.PE32_PLUS)
+    exe = struct.pack("<2s58xI4sH14x3H238x", b"MZ", 64, b"PE", pe.MACHINE_AMD64, 240, pe.FILE_EXECUTABLE, pe.PE32_PLUS)
     for target in dist.TARGETS:
         arch = "amd64" if target.startswith("x86_64") else "arm64"
         processor = {"amd64": 0x0100_0007, "arm64": 0x0100_000C}[arch]
