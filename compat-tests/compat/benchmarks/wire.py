@@ -1,13 +1,12 @@
 """Raw requests for the benchmarks of large clusters, where a client's own retries would hide what is measured."""
 
 import struct
-from collections.abc import Callable, Iterable
-from typing import TypeVar
+from collections.abc import Iterable
 
 from compat import process
 from compat.bench_loads import PATIENCE_SECONDS, frame, varint
+from compat.support.response import Response
 
-T = TypeVar("T")
 NO_TAGS = NULL = b"\0"
 
 
@@ -20,43 +19,6 @@ def array(items: Iterable[bytes]) -> bytes:
     return varint(len(listed) + 1) + b"".join(listed)
 
 
-class Response:
-    """Reads the fields of a response in a flexible version, in order."""
-
-    def __init__(self, data: bytes) -> None:
-        self.data, self.at = data, 0
-
-    def numbers(self, layout: str) -> tuple[int, ...]:
-        values = struct.unpack_from(f">{layout}", self.data, self.at)
-        self.at += struct.calcsize(f">{layout}")
-        return values
-
-    def varint(self) -> int:
-        byte = self.data[self.at]
-        self.at += 1
-        return byte if byte < 128 else byte - 128 + (self.varint() << 7)
-
-    def string(self) -> str:
-        length = max(0, self.varint() - 1)
-        self.at += length
-        return self.data[self.at - length : self.at].decode()
-
-    def ids(self) -> tuple[int, ...]:
-        return self.numbers(f"{self.varint() - 1}i")
-
-    def structs(self, read_one: Callable[[], T]) -> list[T]:
-        items = []
-        for _ in range(self.varint() - 1):
-            items.append(read_one())
-            self.skip_tags()
-        return items
-
-    def skip_tags(self) -> None:
-        for _ in range(self.varint()):
-            self.varint()
-            self.numbers(f"{self.varint()}x")
-
-
 def call(address: str, key: int, version: int, body: bytes) -> Response:
     """Sends one request of a flexible version on a new connection. Raises OSError if the node does not respond."""
     with process.connect(address, PATIENCE_SECONDS) as sock, sock.makefile("rb") as stream:
@@ -66,7 +28,7 @@ def call(address: str, key: int, version: int, body: bytes) -> Response:
     if not data or len(data) < length:
         raise ConnectionError(f"{address} closed the connection")
     response = Response(data[4:])
-    response.skip_tags()
+    response.tags()
     return response
 
 

@@ -37,12 +37,12 @@ class ClientProcess:
     def output(self) -> str:
         return self.log.read_text(errors="replace")
 
-    def wait_for(self, pattern: str) -> re.Match[str]:
-        """Waits until the output matches. Fails at once if the program ends without a match."""
+    def wait_for(self, pattern: str, start: int = 0) -> re.Match[str]:
+        """Waits until the output from `start` on matches. Fails at once if the program ends without a match."""
 
         def found() -> re.Match[str] | None:
             code = self.process.poll()
-            if not (match := re.search(pattern, self.output())) and code is not None:
+            if not (match := re.search(pattern, self.output()[start:])) and code is not None:
                 raise StepFailed(f"{self.name} ended with code {code} before it printed {pattern!r}:{self.tail()}")
             return match
 

@@ -1,6 +1,5 @@
 """Runs older Apache Kafka releases from Maven's jars, and queries a broker's API versions."""
 
-import io
 import json
 import socket
 import struct
@@ -9,6 +8,8 @@ from typing import TypedDict
 
 from compat import cache, nodes, process
 from compat.harness import KAFKA, Node
+
+from .response import Response
 
 FOLDER = cache.COMPAT / "releases"
 RECORDED = FOLDER / "recorded.json"
@@ -103,18 +104,18 @@ def settled_answer(address: str) -> Answer:
 def answer_of(address: str) -> Answer:
     """Queries ApiVersions as a newer client does: first in an unsupported version, then in the newest supported one."""
     with process.connect(address, 60) as sock:
-        reply = io.BytesIO(api_versions(sock, 99))
-        error, count = unpack(reply, ">hi")
+        reply = Response(api_versions(sock, 99))
+        error, count = reply.numbers("hi")
         assert error == UNSUPPORTED_VERSION, f"error {error} for ApiVersions v99"
-        fallback = ranges([unpack(reply, ">hhh") for _ in range(count)])
-        assert not reply.read(), "the reply to ApiVersions v99 is not of version 0"
-        reply = io.BytesIO(api_versions(sock, span(fallback[str(API_VERSIONS)])[1]))
-    assert unpack(reply, ">h") == (0,), "ApiVersions failed in the version that the broker named"
-    apis = ranges([unpack(reply, ">hhhx") for _ in range(varint(reply) - 1)])
-    unpack(reply, ">i")  # throttle time
-    tagged = {varint(reply): io.BytesIO(reply.read(varint(reply))) for _ in range(varint(reply))}
-    supported = {name: f"{low}-{high}" for name, low, high in features(tagged.get(0))}
-    finalized = {name: high for name, high, _ in features(tagged.get(2))}
+        fallback = ranges([reply.numbers("hhh") for _ in range(count)])
+        assert reply.at == len(reply.data), "the reply to ApiVersions v99 is not of version 0"
+        reply = Response(api_versions(sock, span(fallback[str(API_VERSIONS)])[1]))
+    assert reply.numbers("h") == (0,), "ApiVersions failed in the version that the broker named"
+    apis = ranges(reply.structs(lambda: reply.numbers("hhh")))
+    reply.numbers("i")  # throttle time
+    tagged = reply.tags()
+    supported = {name: f"{low}-{high}" for name, (low, high) in features(tagged.get(0))}
+    finalized = {name: high for name, (high, _) in features(tagged.get(2))}
     return {"apis": apis, "supported": supported, "finalized": finalized, "fallback": fallback}
 
 
@@ -150,21 +151,8 @@ def ranges(rows: list[tuple[int, ...]]) -> dict[str, str]:
     return {str(key): f"{low}-{high}" for key, low, high in sorted(rows)}
 
 
-def features(field: io.BytesIO | None) -> list[tuple[str, int, int]]:
+def features(field: bytes | None) -> list[tuple[str, tuple[int, ...]]]:
     if field is None:
         return []
-    rows = []
-    for _ in range(varint(field) - 1):
-        name = field.read(varint(field) - 1).decode()
-        first, second = unpack(field, ">hhx")
-        rows.append((name, first, second))
-    return sorted(rows)
-
-
-def unpack(reply: io.BytesIO, layout: str) -> tuple[int, ...]:
-    return struct.unpack(layout, reply.read(struct.calcsize(layout)))
-
-
-def varint(reply: io.BytesIO) -> int:
-    (byte,) = reply.read(1)
-    return byte if byte < 0x80 else byte & 0x7F | varint(reply) << 7
+    rows = Response(field)
+    return sorted(rows.structs(lambda: (rows.string(), rows.numbers("hh"))))

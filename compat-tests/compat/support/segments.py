@@ -1,13 +1,14 @@
 """Parses replica files independently of the broker's code, and checks that a partition's replicas are intact."""
 
 import functools
-import itertools
 import struct
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 from compat import process
+
+from . import varint
 
 HEADER = struct.Struct(">qiibIhiqqqhii")
 # The byte positions of the batch header fields. The CRC covers everything from CHECKED onwards.
@@ -35,29 +36,25 @@ class Batch:
 
     @functools.cached_property
     def records(self) -> list[Record]:
-        """Decodes the offset, key and value of each record in an uncompressed batch."""
-        records, at = [], HEADER.size
-        for _ in range(self.count):
-            length, begin = varint(self.content, at)
-            _, at = varint(self.content, begin + 1)
-            delta, at = varint(self.content, at)
-            key, at = sized(self.content, at)
-            records.append((self.base_offset + delta, key, sized(self.content, at)[0]))
-            at = begin + length
-        return records
+        return records(self.content)
 
 
-def varint(content: bytes, at: int) -> tuple[int, int]:
-    value = 0
-    for shift in itertools.count(0, 7):
-        value, at = value | (content[at] & 0x7F) << shift, at + 1
-        if content[at - 1] < 0x80:
-            break
-    return (value >> 1) ^ -(value & 1), at
+def records(batch: bytes) -> list[Record]:
+    """Decodes the offset, key and value of each record in an uncompressed batch."""
+    base_offset, *_, count = HEADER.unpack_from(batch)
+    found, at = [], HEADER.size
+    for _ in range(count):
+        length, begin = varint.signed(batch, at)
+        _, at = varint.signed(batch, begin + 1)
+        delta, at = varint.signed(batch, at)
+        key, at = sized(batch, at)
+        found.append((base_offset + delta, key, sized(batch, at)[0]))
+        at = begin + length
+    return found
 
 
 def sized(content: bytes, at: int) -> tuple[bytes | None, int]:
-    size, at = varint(content, at)
+    size, at = varint.signed(content, at)
     return (None, at) if size < 0 else (content[at : at + size], at + size)
 
 

@@ -10,8 +10,9 @@ import time
 
 from compat import bench_loads, process
 from compat.bench_loads import frame, varint
-from compat.benchmarks.wire import NO_TAGS, NULL, Response, array, string
+from compat.benchmarks.wire import NO_TAGS, NULL, array, string
 from compat.harness import same
+from compat.support.response import Response
 from compat.waiting import until
 
 # The key and version of each request.
@@ -48,7 +49,7 @@ def receive(sock: socket.socket) -> Response:
     if not data or len(data) < length:
         raise ConnectionError("the node closed the connection")
     response = Response(data[4:])
-    response.skip_tags()
+    response.tags()
     return response
 
 

@@ -45,7 +45,7 @@ SETTINGS = {
 C = TypeVar("C", bound=Client)
 
 
-class Broker(Process):
+class ControlledProcess(Process):
     """`ottla` or `ottla cluster` with the controls on. Nodes are counted from 1."""
 
     timeout = DEADLINE
@@ -100,7 +100,7 @@ class Broker(Process):
 
 
 @contextlib.contextmanager
-def broker(home: Path, count: int = 1, settings: dict[str, object] | None = None) -> Iterator[Broker]:
+def broker(home: Path, count: int = 1, settings: dict[str, object] | None = None) -> Iterator[ControlledProcess]:
     own = settings or {}
     if count > 1:
         words = ["cluster", "--nodes", str(count)]
@@ -108,7 +108,7 @@ def broker(home: Path, count: int = 1, settings: dict[str, object] | None = None
         words = ["--admin-listener", "0"] if "listeners" in own else ["--port", "0"]
     words += ["--ephemeral", "--test-controls", "--admin-file", f"{home}/admin"]
     words += overrides(SETTINGS | own)
-    started = Broker(home, words)
+    started = ControlledProcess(home, words)
     try:
         yield started.start()
         assert started.running and started.running.poll() is None and "panicked" not in started.log()
@@ -123,7 +123,7 @@ def broker(home: Path, count: int = 1, settings: dict[str, object] | None = None
 
 
 class ControlledBroker:
-    def __init__(self, broker: Broker, program: Program) -> None:
+    def __init__(self, broker: ControlledProcess, program: Program) -> None:
         self.broker, self.program, self.library = broker, program, program.library
         self.clients: list[Client] = []
         self.admin = self.client(Admin, "admin", "admin")

@@ -7,10 +7,12 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from compat.support import segments
+
 from .stage import MigratingCluster
 
-# The batch header fields: base offset, length, producer epoch and record count.
-HEADER = struct.Struct(">qi39xh4xi")
+# The batch header fields: base offset, length and producer epoch.
+HEADER = struct.Struct(">qi39xh8x")
 LENGTH_ENDS_AT = 12
 METADATA = "__cluster_metadata-0"
 
@@ -91,28 +93,7 @@ def batches(data: bytes) -> Iterator[tuple[int, bytes]]:
 
 def records(data: bytes) -> Iterator[Record]:
     """Decodes the records of uncompressed batches."""
-    for base, batch in batches(data):
-        *_, epoch, count = HEADER.unpack_from(batch)
-        record = HEADER.size
-        for _ in range(count):
-            size, at = varint(batch, record)
-            record = at + size
-            _, at = varint(batch, at + 1)
-            delta, at = varint(batch, at)
-            key, at = sized(batch, at)
-            yield Record(base + delta, epoch, key, sized(batch, at)[0])
-
-
-def sized(data: bytes, at: int) -> tuple[bytes, int]:
-    size, at = varint(data, at)
-    return data[at : at + size], at + size
-
-
-def varint(data: bytes, at: int) -> tuple[int, int]:
-    """Returns the value and the position after it."""
-    value = shift = 0
-    while True:
-        value |= (data[at] & 0x7F) << shift
-        at, shift = at + 1, shift + 7
-        if data[at - 1] < 0x80:
-            return (value >> 1) ^ -(value & 1), at
+    for _, batch in batches(data):
+        epoch = HEADER.unpack_from(batch)[-1]
+        for offset, key, value in segments.records(batch):
+            yield Record(offset, epoch, key or b"", value or b"")

@@ -31,7 +31,7 @@ RESET_SECONDS: list[float] = []
 
 
 class Application:
-    def __init__(self, broker: stage.Broker, program: Program) -> None:
+    def __init__(self, broker: stage.ControlledProcess, program: Program) -> None:
         self.broker = broker
         broker.tool(f"kafka-topics --create --topic {TOPIC} --partitions {PARTITIONS}")
         broker.wait_for_topic(TOPIC)

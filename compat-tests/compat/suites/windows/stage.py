@@ -8,12 +8,12 @@ import signal
 import subprocess
 import tempfile
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from pathlib import Path
-from typing import Self
+from typing import Self, TypeVar
 
 from compat import cache, harness, holders
 from compat.runner import Case
+from compat.support.client_process import ClientProcess
 
 from . import downloads
 from .client import TIMEOUT, Client
@@ -25,30 +25,14 @@ SMALL_INTERNAL_TOPICS = {"offsets.topic.num.partitions": 2, "transaction.state.l
 Word = str | Path
 
 
-@dataclass
-class Program:
+class Program(ClientProcess):
     """A Windows program. Its standard input is a pipe, and both outputs go to `log`."""
 
-    process: subprocess.Popen[bytes]
-    log: Path
-
-    def output(self) -> str:
-        return self.log.read_text(errors="replace")
+    timeout = TIMEOUT
 
     def tell(self, line: str) -> None:
         assert self.process.stdin
         self.process.stdin.write(f"{line}\n".encode())
-
-    def wait_for(self, pattern: str, start: int = 0) -> re.Match[str]:
-        def search() -> re.Match[str] | None:
-            code, found = self.process.poll(), re.search(pattern, self.output()[start:])
-            assert found or code is None, f"exit code {code} before printing {pattern}"
-            return found
-
-        return TIMEOUT.until(f"it prints {pattern}", search)
-
-    def ended(self) -> int:
-        return self.process.wait(TIMEOUT.seconds)
 
     def finish(self, code: int = 0) -> str:
         """Closes standard input, requires this exit code, and returns the output."""
@@ -58,12 +42,12 @@ class Program:
         return self.output()
 
     def kill(self) -> None:
+        """Spares the program's children, because cases check that they end by themselves."""
         self.process.kill()
         self.ended()
 
 
-@dataclass
-class Broker(Program):
+class ServingProgram(Program):
     """A node or an `ottla cluster` that is ready."""
 
     bootstrap: str
@@ -77,6 +61,9 @@ class Broker(Program):
         for url in self.admin_url.split(","):
             assert "\nkafka_log_logmanager_offlinelogdirectorycount 0.0\n" in harness.http_text(f"{url}/metrics")
         self.finish()
+
+
+P = TypeVar("P", bound=Program)
 
 
 class WineSandbox:
@@ -129,35 +116,36 @@ class WineSandbox:
         return path
 
     def start(self, *words: Word) -> Program:
+        return self.start_as(Program, *words)
+
+    def start_as(self, kind: type[P], *words: Word) -> P:
         log = self.home / f"program-{len(self.started) + 1}.txt"
         command, env = self.wine.command(self.home, *words), self.wine.environment(self.variables)
-        with open(log, "ab") as out:
-            process = subprocess.Popen(
-                command, bufsize=0, env=env, stdin=subprocess.PIPE, stdout=out, stderr=out, start_new_session=True
-            )
-        self.started.append(Program(process, log))
-        return self.started[-1]
+        self.started.append(program := kind(command, log, bufsize=0, env=env, stdin=subprocess.PIPE))
+        return program
 
     def ottla(self, *words: Word, code: int = 0) -> str:
         return self.start(self.exe, *words).finish(code)
 
-    def tool(self, broker: Broker, line: str) -> str:
+    def tool(self, broker: ServingProgram, line: str) -> str:
         name, *words = line.split()
         return self.ottla(name, "--bootstrap-server", broker.bootstrap, *words)
 
-    def serve(self, *words: Word) -> Broker:
+    def serve(self, *words: Word) -> ServingProgram:
         """Starts the command line of a node or a cluster, and waits until it is ready."""
         ready, admin = (self.home / f"{name}-{len(self.started) + 1}" for name in ("ready", "admin"))
-        program = self.start(*words, "--ready-file", ready, "--admin-listener", "0", "--admin-file", admin)
+        flags: list[Word] = ["--ready-file", ready, "--admin-listener", "0", "--admin-file", admin]
+        program = self.start_as(ServingProgram, *words, *flags)
         TIMEOUT.until("the ready file", lambda: ready.exists() or program.process.poll() is not None)
         assert ready.exists(), f"exit code {program.process.returncode} during startup"
-        return Broker(program.process, program.log, ready.read_text().strip(), admin.read_text().strip())
+        program.bootstrap, program.admin_url = ready.read_text().strip(), admin.read_text().strip()
+        return program
 
     def node_command(self, settings: Mapping[str, object] | None = None, port: int = 0) -> list[Word]:
         merged = {"log.dirs": self.wine.path(self.data), **SMALL_INTERNAL_TOPICS, **(settings or {})}
         return [self.exe, f"--port={port}", *harness.overrides(merged)]
 
-    def broker(self, *flags: Word, settings: Mapping[str, object] | None = None, port: int = 0) -> Broker:
+    def broker(self, *flags: Word, settings: Mapping[str, object] | None = None, port: int = 0) -> ServingProgram:
         return self.serve(*self.node_command(settings, port), "--stop-with-stdin", *flags)
 
     def stopped_cleanly(self) -> bool:

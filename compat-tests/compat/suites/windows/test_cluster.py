@@ -6,10 +6,10 @@ from compat import holders
 from compat.harness import overrides
 
 from .client import Client, Load
-from .stage import SMALL_INTERNAL_TOPICS, TIMEOUT, Broker, WineSandbox, wait_until_down, with_parent
+from .stage import SMALL_INTERNAL_TOPICS, TIMEOUT, ServingProgram, WineSandbox, wait_until_down, with_parent
 
 
-def start_cluster(stage: WineSandbox) -> Broker:
+def start_cluster(stage: WineSandbox) -> ServingProgram:
     # The generated properties files must escape the backslash before `n`, and the letters outside ASCII.
     stage.variables["OTTLA_CLUSTER_DIR"] = stage.wine.path(stage.home / "nodes é 数据")
     return stage.serve(stage.exe, "cluster", "--stop-with-stdin", *overrides(SMALL_INTERNAL_TOPICS))

@@ -7,7 +7,7 @@ from compat import nodes
 
 from . import downloads
 from .client import KEYS, Load
-from .stage import TIMEOUT, Broker, WineSandbox
+from .stage import TIMEOUT, ServingProgram, WineSandbox
 from .wine import GUESTS
 
 SETTINGS = {
@@ -27,12 +27,12 @@ def wait_until_removed(folder: Path, pattern: str) -> None:
     TIMEOUT.until(f"{pattern} is removed", lambda: not any(folder.glob(pattern)), lambda: list(folder.glob(pattern)))
 
 
-def stop_without_errors(broker: Broker) -> None:
+def stop_without_errors(broker: ServingProgram) -> None:
     broker.stop()
     assert "] ERROR" not in broker.output()
 
 
-def delete_and_create(stage: WineSandbox, broker: Broker) -> None:
+def delete_and_create(stage: WineSandbox, broker: ServingProgram) -> None:
     client = broker.client()
     client.create("doomed")
     with Load(client, "doomed", idempotent=False) as load:
@@ -47,7 +47,7 @@ def delete_and_create(stage: WineSandbox, broker: Broker) -> None:
     assert deleted not in values and load.acknowledged[-1] in values
 
 
-def expire(stage: WineSandbox, broker: Broker) -> None:
+def expire(stage: WineSandbox, broker: ServingProgram) -> None:
     client = broker.client()
     client.create("expiring", {"retention.bytes": 1 << 20})
     with Load(client, "expiring") as load:
@@ -58,7 +58,7 @@ def expire(stage: WineSandbox, broker: Broker) -> None:
     assert 0 < start < len(load.acknowledged) <= end
 
 
-def compact(stage: WineSandbox, broker: Broker) -> None:
+def compact(stage: WineSandbox, broker: ServingProgram) -> None:
     client = broker.client()
     client.create("compacted", {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 0.01})
     with Load(client, "compacted") as load:
