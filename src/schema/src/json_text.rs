@@ -142,20 +142,21 @@ impl<'a> Parser<'a> {
     }
 
     fn object(&mut self, depth: usize) -> Result<Json, Invalid> {
-        let mut members = Box::<Members>::default();
+        let mut members = self.keeps_values.then(Box::<Members>::default);
         let mut has_next = self.has_first("}");
         while has_next {
             let key = self.key()?;
             let value = self.value(depth)?;
-            if self.keeps_values {
+            if let Some(members) = &mut members {
                 members.insert(key, value);
             }
             has_next = self.has_next("}")?;
         }
-        Ok(Json::Object(members))
+        Ok(members.map_or(Json::Null, Json::Object))
     }
 
     /// Consumes the opening bracket, and also `end` if the array or object is empty.
+    #[inline]
     fn has_first(&mut self, end: &str) -> bool {
         self.at += 1;
         self.peek();
@@ -163,6 +164,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Consumes a comma or `end`.
+    #[inline]
     fn has_next(&mut self, end: &str) -> Result<bool, Invalid> {
         self.peek();
         let has_next = self.eat(",");
@@ -181,11 +183,11 @@ impl<'a> Parser<'a> {
     fn string(&mut self) -> Result<String, Invalid> {
         let (mut end, mut is_plain) = (self.at + 1, true);
         loop {
+            end += plain_bytes(self.text.as_bytes().get(end..).unwrap_or_default());
             match self.text.as_bytes().get(end) {
                 Some(b'"') => break,
                 Some(b'\\') => (end, is_plain) = (end + 2, false),
-                Some(..b' ') => (end, is_plain) = (end + 1, false),
-                Some(_) => end += 1,
+                Some(_) => (end, is_plain) = (end + 1, false),
                 None => return Err(self.expected_string("a string that ends")),
             }
         }
@@ -251,6 +253,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Consumes `word` if it comes next.
+    #[inline]
     fn eat(&mut self, word: &str) -> bool {
         let is_next = self.rest().starts_with(word.as_bytes());
         self.at += if is_next { word.len() } else { 0 };
@@ -265,16 +268,25 @@ impl<'a> Parser<'a> {
     }
 
     /// Skips white space and Avro's comments, and returns the next byte. A comment that does not end is not skipped.
+    #[inline]
     fn peek(&mut self) -> Option<u8> {
+        self.skip_while(is_whitespace);
+        if self.dialect == Dialect::Avro {
+            self.skip_comments();
+        }
+        self.rest().first().copied()
+    }
+
+    fn skip_comments(&mut self) {
         loop {
-            self.skip_while(is_whitespace);
-            let comment = match self.text[self.at..].split_at_checked(2).filter(|_| self.dialect == Dialect::Avro) {
+            let comment = match self.text[self.at..].split_at_checked(2) {
                 Some(("//", rest)) => rest.split_once(['\n', '\r']),
                 Some(("/*", rest)) => rest.split_once("*/"),
                 _ => None,
             };
-            let Some((_, rest)) = comment else { return self.rest().first().copied() };
+            let Some((_, rest)) = comment else { return };
             self.at = self.text.len() - rest.len();
+            self.skip_while(is_whitespace);
         }
     }
 
@@ -298,7 +310,24 @@ impl<'a> Parser<'a> {
 }
 
 fn is_whitespace(byte: &u8) -> bool {
-    b" \t\r\n".contains(byte)
+    matches!(byte, b' ' | b'\t' | b'\r' | b'\n')
+}
+
+/// Returns the number of bytes before the first quote, backslash or control character. It takes eight at a time.
+#[inline]
+pub(crate) fn plain_bytes(text: &[u8]) -> usize {
+    const ONES: u64 = u64::MAX / 255;
+    let (words, rest) = text.as_chunks::<8>();
+    for (index, word) in words.iter().enumerate() {
+        let word = u64::from_le_bytes(*word);
+        // A subtraction sets the high bit of an ASCII byte only if it underflows.
+        let equal = |byte: u8| (word ^ (ONES * u64::from(byte))).wrapping_sub(ONES);
+        let special = (word.wrapping_sub(ONES * 0x20) | equal(b'"') | equal(b'\\')) & !word & (ONES * 0x80);
+        if special != 0 {
+            return 8 * index + special.trailing_zeros() as usize / 8;
+        }
+    }
+    8 * words.len() + rest.iter().take_while(|byte| !matches!(**byte, ..b' ' | b'"' | b'\\')).count()
 }
 
 impl Json {
@@ -398,7 +427,9 @@ pub(crate) fn key(name: &str, out: &mut String) {
 
 pub(crate) fn quote(text: &str, out: &mut String) {
     out.push('"');
-    for letter in text.chars() {
+    let (plain, rest) = text.split_at(plain_bytes(text.as_bytes()));
+    out.push_str(plain);
+    for letter in rest.chars() {
         match letter {
             '"' | '\\' => out.extend(['\\', letter]),
             '\u{8}' => out.push_str("\\b"),
@@ -422,4 +453,19 @@ pub(crate) fn java_order(one: &str, other: &str) -> Ordering {
 pub(crate) fn integer<T: TryFrom<i128>>(text: &str) -> Option<T> {
     let whole = || text.parse::<f64>().ok().filter(|number| number.fract() == 0.0 && number.abs() < EXACT_MAX);
     T::try_from(text.parse().ok().or_else(|| whole().map(|number| number as i128))?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn plain_text_ends_at_the_first_special_byte() {
+        for (byte, at) in (0..=255u8).flat_map(|byte| (0..20).map(move |at| (byte, at))) {
+            let mut text = [b'#'; 20];
+            text[at] = byte;
+            let is_special = byte < b' ' || byte == b'"' || byte == b'\\';
+            assert_eq!(plain_bytes(&text), if is_special { at } else { text.len() }, "{byte} at {at}");
+        }
+    }
 }

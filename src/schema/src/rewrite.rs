@@ -34,6 +34,11 @@ pub trait Rewriter {
         false
     }
 
+    /// Whether the caller discards the rewritten record, which may then be incomplete.
+    fn only_reads(&self) -> bool {
+        false
+    }
+
     /// Reports that bytes were removed, because the schema does not explain them.
     fn removed(&mut self) {}
 

@@ -23,32 +23,37 @@ pub fn rewrite_connect(payload: &[u8], rewriter: &mut dyn Rewriter) -> Result<Ve
 fn walk(payload: &[u8], rewriter: &mut dyn Rewriter, finds_envelopes: bool) -> Result<Vec<u8>, Unreadable> {
     let text = str::from_utf8(payload).map_err(|_| Unreadable::NotJson(Invalid("it is not JSON in UTF-8".into())))?;
     json_text::check(text, "it").map_err(Unreadable::NotJson)?;
-    let mut walker = Walker { rewriter, finds_envelopes, rest: text, out: String::with_capacity(text.len()) };
+    let writes = !rewriter.only_reads();
+    // Pseudonyms are longer than most values.
+    let out = String::with_capacity(if writes { text.len() + text.len().min(1024) } else { 0 });
+    let mut walker = Walker { rewriter, finds_envelopes, writes, rest: text, unwritten: text, out };
     walker.value(&Type::Plain)?;
-    Ok((walker.out + walker.rest).into_bytes())
+    Ok(if writes { (walker.out + walker.unwritten).into_bytes() } else { Vec::new() })
 }
 
 /// Walks text whose syntax and depth have been checked.
 struct Walker<'a> {
     rewriter: &'a mut dyn Rewriter,
     finds_envelopes: bool,
+    writes: bool,
     rest: &'a str,
+    /// The text after the last replacement.
+    unwritten: &'a str,
     out: String,
 }
 
-impl<'a> Walker<'a> {
+impl Walker<'_> {
     fn value(&mut self, kind: &Type) -> Result<(), Unreadable> {
         let mut start = self.rest;
-        let token = self.token()?;
+        let token = take_token(&mut self.rest)?;
         if !matches!(token, "{" | "[") {
             return self.scalar(token, kind);
         }
-        self.out += token;
         let described = if token == "{" && self.finds_envelopes { self_described(self.rest, kind) } else { None };
         let kind = described.as_ref().unwrap_or(kind);
         let declared = LazyCell::new(move || schema_type(take_value(&mut start).ok()?.trim_start_matches(SEPARATORS)));
         let mut index = 0;
-        while !self.rest.trim_ascii_start().starts_with(['}', ']']) {
+        while !matches!(self.rest.as_bytes().trim_ascii_start().first(), Some(b'}' | b']')) {
             if token == "[" {
                 self.value(kind.item(index))?
             } else {
@@ -56,9 +61,7 @@ impl<'a> Walker<'a> {
             }
             index += 1;
         }
-        let end = self.token()?;
-        self.out += end;
-        Ok(())
+        take_token(&mut self.rest).map(drop)
     }
 
     /// If the object is a schema, `declared` is the type that it describes.
@@ -67,7 +70,7 @@ impl<'a> Walker<'a> {
         object: &Type,
         declared: &LazyCell<Option<Type>, impl FnOnce() -> Option<Type>>,
     ) -> Result<(), Unreadable> {
-        let quoted = self.token()?;
+        let quoted = take_token(&mut self.rest)?;
         let name = unquoted(quoted)?;
         let (new, kind) = match object {
             Type::Struct(fields) if fields.contains_key(&*name) => (None, &fields[&*name]),
@@ -102,41 +105,41 @@ impl<'a> Walker<'a> {
             self.rewriter.converted(&unquoted(token)?);
         }
         match token {
-            _ if matches!(kind, Type::Structural) => self.out += token,
+            _ if matches!(kind, Type::Structural) => {}
             _ if matches!(kind, Type::Annotation)
                 && !(self.rewriter.is_exhaustive() && self.rewriter.is_selected()) =>
             {
                 self.rewriter.kept(&unquoted(token)?);
-                self.out += token;
             }
             _ if token.starts_with('"') => {
                 let new = kind.string(self.rewriter, &unquoted(token)?)?;
                 self.write_string(token, new);
             }
-            "null" => self.out += token,
-            _ if !self.rewriter.is_selected() => {
-                self.rewriter.skipped();
-                self.out += token;
+            "null" => {}
+            _ if !self.rewriter.is_selected() => self.rewriter.skipped(),
+            "true" | "false" => self.replace(token, |out| *out += "false"),
+            _ => {
+                let new = kind.number(self.rewriter, token)?;
+                self.replace(token, |out| *out += &new);
             }
-            "true" | "false" => self.out += "false",
-            _ => self.out += &kind.number(self.rewriter, token)?,
         }
         Ok(())
     }
 
     fn write_string(&mut self, token: &str, new: Option<Vec<u8>>) {
-        match new {
-            Some(new) => json_text::quote(&String::from_utf8_lossy(&new), &mut self.out),
-            None => self.out += token,
+        if let Some(new) = new {
+            let new = String::from_utf8(new).unwrap_or_else(|it| String::from_utf8_lossy(it.as_bytes()).into_owned());
+            self.replace(token, |out| json_text::quote(&new, out));
         }
     }
 
-    /// Takes a token, and copies the separators before it.
-    fn token(&mut self) -> Result<&'a str, Unreadable> {
-        let start = self.rest;
-        let token = take_token(&mut self.rest)?;
-        self.out += &start[..start.len() - self.rest.len() - token.len()];
-        Ok(token)
+    /// Replaces the token that was taken last.
+    fn replace(&mut self, token: &str, write: impl FnOnce(&mut String)) {
+        if self.writes {
+            self.out += &self.unwritten[..self.unwritten.len() - self.rest.len() - token.len()];
+            self.unwritten = self.rest;
+            write(&mut self.out);
+        }
     }
 }
 
@@ -186,27 +189,35 @@ fn take_value<'a>(text: &mut &'a str) -> Result<&'a str, Unreadable> {
 }
 
 /// Skips separators, and takes the bracket, string or literal after them.
+#[inline]
 fn take_token<'a>(text: &mut &'a str) -> Result<&'a str, Unreadable> {
-    let rest = text.trim_start_matches(SEPARATORS);
-    let length = match rest.as_bytes().first().ok_or(Unreadable::Malformed)? {
+    let is_separator = |byte: u8| matches!(byte, b' ' | b'\t' | b'\r' | b'\n' | b',' | b':');
+    let rest = &text[text.bytes().take_while(|byte| is_separator(*byte)).count()..];
+    let bytes = rest.as_bytes();
+    let length = match bytes.first().ok_or(Unreadable::Malformed)? {
         b'{' | b'}' | b'[' | b']' => 1,
         b'"' => {
             let mut end = 1;
-            while let Some(byte) = rest.as_bytes().get(end).filter(|byte| **byte != b'"') {
-                end += if *byte == b'\\' { 2 } else { 1 };
+            loop {
+                end += json_text::plain_bytes(bytes.get(end..).unwrap_or_default());
+                match bytes.get(end) {
+                    Some(b'"') | None => break end + 1,
+                    Some(byte) => end += if *byte == b'\\' { 2 } else { 1 },
+                }
             }
-            end + 1
         }
-        _ => rest.find([' ', '\t', '\r', '\n', ',', '}', ']']).unwrap_or(rest.len()),
+        _ => rest.bytes().take_while(|byte| !is_separator(*byte) && !matches!(byte, b'}' | b']')).count(),
     };
     let (token, rest) = rest.split_at_checked(length).ok_or(Unreadable::Malformed)?;
     *text = rest;
     Ok(token)
 }
 
+#[inline]
 fn unquoted(token: &str) -> Result<Cow<'_, str>, Unreadable> {
-    if token.contains('\\') {
-        return serde_json::from_str(token).map(Cow::Owned).map_err(|_| Unreadable::Malformed);
+    let Some(inner) = token.strip_prefix('"').and_then(|it| it.strip_suffix('"')) else { return Ok(token.into()) };
+    if json_text::plain_bytes(inner.as_bytes()) == inner.len() {
+        return Ok(inner.into());
     }
-    Ok(Cow::Borrowed(token.trim_matches('"')))
+    serde_json::from_str(token).map(Cow::Owned).map_err(|_| Unreadable::Malformed)
 }
