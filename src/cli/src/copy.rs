@@ -105,13 +105,14 @@ pub(crate) struct CopyArguments {
 
     /// Mask everything except what --keep names.
     ///
-    /// Keys, values and headers are replaced with keyed hashes. Names, schemas and timestamps stay readable.
+    /// Keys, values and headers are replaced with keyed hashes. Field names, schemas and timestamps stay readable.
     #[arg(long, help_heading = "Output")]
     mask_all: bool,
 
     /// Leave a field readable under --mask-all.
     ///
-    /// Examples are status, order.total, @key and @header.NAME. @value keeps only values without fields. Can be repeated.
+    /// Give its path from the value's root, such as status or order.total, or @key, @key.id or @header.NAME. @value keeps
+    /// only values without fields. Can be repeated.
     #[arg(long, value_name = "FIELD", requires = "mask_all", help_heading = "Output")]
     keep: Vec<String>,
 
@@ -147,16 +148,16 @@ pub(crate) struct CopyArguments {
     #[arg(long, requires = "masks", conflicts_with = "repartition", help_heading = "Output")]
     no_repartition: bool,
 
-    /// Fail if masked values are still readable.
+    /// Fail if masked values are still readable (default).
     ///
-    /// By default, the search of the finished copy only warns. With this option, a partial search fails too. Only the
-    /// values of --mask and --mask-in are searched for, so --mask-all alone does not accept this option.
+    /// The finished copy is searched for the values of --mask and --mask-in. --allow-readable turns the failure off.
     #[arg(long, requires = "named_masks", help_heading = "Output")]
     fail_if_readable: bool,
 
     /// Accept masked values that are still readable in this field.
     ///
-    /// FIELD is a path or @all, optionally after TOPIC: as in orders:note. Can be repeated.
+    /// FIELD is a path or @all, optionally after TOPIC: as in orders:note. @partial accepts a search that covers only a
+    /// sample of the values. Can be repeated.
     #[arg(long, value_name = "FIELD", requires = "named_masks", help_heading = "Output")]
     allow_readable: Vec<String>,
 
@@ -182,7 +183,6 @@ pub(crate) fn run(given: CopyArguments) -> ExitCode {
         },
         grace: given.grace,
         allow_missing: given.allow_missing,
-        fail_if_readable: given.fail_if_readable,
         allow_readable: given.allow_readable,
         bootstrap_server: given.bootstrap_server,
         command_config: given.command_config,

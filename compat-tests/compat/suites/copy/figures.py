@@ -5,17 +5,18 @@ They alternate, and the medians are printed. The copy's time includes its startu
 discards the records. Its rate is given for the whole process, and for fetching alone.
 
 Another figure copies many small partitions through a proxy that delays each response and counts round trips.
-The last ones compare copies with and without `--mask-all`, for text and for orders of 12 fields in JSON and Avro.
+The last ones compare copies without masks, with `--mask-all`, and with `--mask` and its search, for text and for
+orders of 12 fields in JSON and Avro. They also give the records' megabytes per CPU second.
 
 On two cores shared with Kafka 4.4.0, a release build copies 1 GB at 235 MB/s in 62 MiB. That is 1.38 times the rate of
-Kafka's tool, or 0.86 times its fetching alone. `--mask-all` reaches half of the unmasked rate for text, a third for
-Avro, and 7 % (13 MB/s) for JSON. 18 MiB in 600 partitions take about 20 consecutive round trips.
+Kafka's tool, or 0.86 times its fetching alone. 18 MiB in 600 partitions take about 20 consecutive round trips.
 """
 
 import itertools
 import json
 import random
 import re
+import resource
 import shutil
 import subprocess
 import time
@@ -47,7 +48,7 @@ TIMEOUT = Timeout(600, 0.01)
 def tests() -> list[Test]:
     steps = {name: partial(measure, size) for name, size in SIZES.items()}
     named = [*steps.items(), ("600 partitions behind 50 ms", partial(measure_distant, 0.05))]
-    named += [(f"mask-all {kind}", partial(measure_masks, kind)) for kind in ("text", "JSON", "Avro")]
+    named += [(f"masks {kind}", partial(measure_masks, kind)) for kind in ("text", "JSON", "Avro")]
     return [Test(name, each, is_alone=True, deadline_seconds=3600) for name, each in named]
 
 
@@ -137,14 +138,22 @@ def measure_masks(kind: str, case: Case) -> None:
         source = f"--bootstrap-server {client.bootstrap} --topic {topic} --schema-registry {registry.url}"
         # The first copy warms up the broker's JVM.
         copy(source, directory)
-        rounds = [[copy(f"{source} {masks}", directory) for masks in ("", "--mask-all")] for _ in range(ROUNDS)]
-    same(sum(path.read_bytes().count(b"\n") for path in directory.glob("topics/*.jsonl")), MASKED_RECORDS)
-    plain, masked = (median(each[index][0] for each in rounds) for index in range(2))
-    print(
-        f"  without masks: {size / 1e6 / plain:.0f} MB/s; --mask-all: {size / 1e6 / masked:.0f} MB/s, "
-        f"{plain / masked:.2f} times this rate, peak memory {max(each[1][1] for each in rounds):.0f} MiB",
-        flush=True,
-    )
+        for masks in ("", "--mask-all", "--mask @key" if kind == "text" else "--mask email"):
+            before = children_cpu_seconds()
+            seconds, peaks = zip(*(copy(f"{source} {masks}", directory) for _ in range(ROUNDS)), strict=True)
+            cpu_seconds = (children_cpu_seconds() - before) / ROUNDS
+            same(sum(path.read_bytes().count(b"\n") for path in directory.glob("topics/*.jsonl")), MASKED_RECORDS)
+            print(
+                f"  {masks or 'without masks'}: {size / 1e6 / median(seconds):.0f} MB/s, "
+                f"{size / 1e6 / cpu_seconds:.0f} MB per CPU second, peak memory {max(peaks):.0f} MiB",
+                flush=True,
+            )
+
+
+def children_cpu_seconds() -> float:
+    """Counts only the processes that have ended, so no running broker."""
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
 
 
 def measure(size: int, case: Case) -> None:

@@ -1,13 +1,15 @@
-"""A copy warns or fails if a masked value is readable elsewhere, and its advice works."""
+"""A copy fails if a masked value is readable elsewhere, and its advice works."""
 
 import json
 import re
+import signal
+from pathlib import Path
 
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import NewTopic
 
 from compat.harness import same
-from compat.support.reader import Client, results
+from compat.support.reader import TIMEOUT, Client, results
 
 from .orders import NAMES, TOPICS
 from .source import write
@@ -39,24 +41,22 @@ def test_each_leak_is_named_and_both_remedies_work(stage):
         visits=[{"key": it, "value": json.dumps({"seen": {it: 1}}), "headers": [("to", it)]} for it in EMAILS],
     )
 
-    def copy(options="", strict="--fail-if-readable"):
-        line = f"--topic changes|members|visits --mask email {strict} {options}"
+    def copy(options=""):
+        line = f"--topic changes|members|visits --mask email {options}"
         return stage.copy(line, PLAINTEXT, broker.bootstrap)
 
-    warned = copy(strict="").succeeds()
-    assert warned.output.splitlines()[-1].startswith("Warning: Masked values are still readable in 4"), warned.output
-    same(warned.containing("@mail.test"), ["topics/visits-0.jsonl"])
     failed = copy().fails("changes, in field source.query of 3 records", "visits, in the key of 20", "in 4 places")
     same((failed.files(), failed.containing("@mail.test", "@MAIL.TEST")), ({}, []))
     masked = copy(advice(failed, r"--mask-in \S+ [^\s,]+")).succeeds()
     same(masked.containing("@mail.test", "@MAIL.TEST"), [])
     assert "readable" not in masked.output and "found" not in masked.output, masked.output
     same(copy(advice(failed, r"--allow-readable \S+")).succeeds().output.count("accepts this"), 4)
-    copy("--allow-readable source.query").fails("in 3 places")
+    copy("--fail-if-readable --allow-readable source.query").fails("in 3 places")
+    same(copy("--allow-readable @all").succeeds().containing("@mail.test"), ["topics/visits-0.jsonl"])
 
 
 def test_fields_of_all_formats_and_undecodable_records(stage):
-    line = "--topic orders-.*|customers|undecodable --mask-in customers name --fail-if-readable"
+    line = "--topic orders-.*|customers|undecodable --mask-in customers name"
     fields = [f"{topic}, in field customer.name of 3 records" for topic in TOPICS]
     copy = stage.copy(f"{line} {stage.with_registry}").fails(*fields, "undecodable, in the value of 1 record")
     same(copy.containing(*NAMES), [])
@@ -68,16 +68,24 @@ def test_group_metadata_and_schemas(stage):
     broker.registry.register("members-value", {"schemaType": "JSON", "schema": json.dumps({"examples": EMAILS[:1]})})
     with Client(broker.bootstrap).consumer("mailer") as consumer:
         consumer.commit(offsets=[TopicPartition("members", 0, 1, f"last={EMAILS[0]}")], asynchronous=False)
-    line = f"--topic members --mask email --fail-if-readable --group mailer --schema-registry {broker.registry.url}"
+    line = f"--topic members --mask email --group mailer --schema-registry {broker.registry.url}"
     same(stage.copy(line, PLAINTEXT, broker.bootstrap).fails("@groups", "@schemas").containing(*EMAILS), [])
 
 
-def test_a_partial_search_is_reported_last_or_fails(stage):
+def test_a_record_with_unusual_json_is_searched_too(stage):
     broker = source_with(stage)
-    schema = {"schemaType": "JSON", "schema": "{}"}
-    prefix = broker.registry.register("members-value", schema).to_bytes(5)
-    write(Producer(Client(broker.bootstrap).settings), "members", [{"value": prefix + b'{"huge": 1e999}'}])
+    prefix = broker.registry.register("members-value", {"schemaType": "JSON", "schema": "{}"}).to_bytes(5)
+    value = prefix + f'{{"huge": 1e999, "to": "{EMAILS[0]}"}}'.encode()
+    write(Producer(Client(broker.bootstrap).settings), "members", [{"value": value}])
     line = f"--topic members --mask email --schema-registry {broker.registry.url}"
-    output = stage.copy(line, PLAINTEXT, broker.bootstrap).succeeds().output
-    assert "was partial" in output.splitlines()[-1], output
-    same(stage.copy(f"{line} --fail-if-readable", PLAINTEXT, broker.bootstrap).fails("was partial").files(), {})
+    same(stage.copy(line, PLAINTEXT, broker.bootstrap).fails("members, in the value of 1 record").files(), {})
+
+
+def test_a_copy_that_is_killed_before_its_search_leaves_no_records(stage):
+    notes = [{"value": json.dumps({"note": f"Write to {EMAILS[0]}", "padding": "x" * 1000})}] * 10_000
+    broker = source_with(stage, notes=notes)
+    copy = stage.copy("--topic members|notes --mask email --rate 1M", PLAINTEXT, broker.bootstrap)
+    counters = Path(f"/proc/{copy.process.pid}/io")
+    TIMEOUT.until("written records", lambda: int(re.findall(r"wchar: (\d+)", counters.read_text())[0]) > 1 << 20)
+    copy.process.kill()
+    same((copy.process.wait(TIMEOUT.seconds), copy.files()), (-signal.SIGKILL, {}))

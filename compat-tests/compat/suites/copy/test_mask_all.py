@@ -2,6 +2,7 @@
 
 import base64
 import json
+import os
 
 from confluent_kafka import TopicPartition
 
@@ -25,7 +26,7 @@ def readable(copy, secrets):
 
 
 def test_all_formats_decode_and_join(stage):
-    line = f"--topic orders-.*|customers|keyed|undecodable --mask-all --keep count {stage.with_registry}"
+    line = f"--topic orders-.*|customers|keyed|undecodable --mask-all --mask name --keep count {stage.with_registry}"
     copy = stage.copy(line)
     broker = stage.load(copy)
     same(readable(copy, [text.encode() for text in (*NAMES, "lamp", "Prague")]), [])
@@ -61,7 +62,7 @@ def test_no_original_value_is_in_the_seed(stage):
     unmasked = stage.copy("--topic .* --group mailer", PLAINTEXT, source.bootstrap)
     same(readable(unmasked.succeeds(), secrets), secrets)
 
-    copy = source.copy("--group mailer --mask-all --keep plan --keep @header.source --keep plna")
+    copy = source.copy("--group mailer --mask-all --mask raw.card --keep plan --keep @header.source --keep plna")
     says(copy, "Kept: @header.source, plan ", "Also readable: ", "without known fields in topic others")
     same(readable(copy, secrets), [])
     assert copy.output.splitlines()[-1].startswith("--keep plna matched nothing."), copy.output
@@ -76,10 +77,52 @@ def test_no_original_value_is_in_the_seed(stage):
     same(client.records("users", "mailer"), [tombstone])
 
 
+def test_a_kept_name_is_one_field_at_the_root(stage):
+    value = json.dumps({"name": "order_placed", "customer": {"name": NAMES[0]}})
+    source = OwnSource(stage, {"events": [{"value": value}]})
+    texts = [b"order_placed", NAMES[0].encode()]
+    same(
+        [readable(source.copy(f"--mask-all --keep {it}").succeeds(), texts) for it in ("name", "customer.name")],
+        [[it] for it in texts],
+    )
+
+
+def test_names_of_people_are_masked_and_those_of_fields_stay(stage):
+    users = [f"{first}.{last}" for first in ("ann", "bob", "eva") for last in ("lee", "roy", "kim")]
+    records = [{"title": "Plan", "roles": {users[n % len(users)]: "editor"}} for n in range(3000)]
+    # Only the newest records have this field, so the sample must include the end of the slice.
+    records[-100:] = [it | {"due date": 1} for it in records[-100:]]
+    source = OwnSource(stage, {"documents": [{"value": json.dumps(it)} for it in records]})
+    copies = [source.copy(masks).succeeds() for masks in ("--mask-all", "--mask roles")]
+    for copy in copies:
+        same(copy.containing(*users), [])
+        says(copy, "In topic documents, names in JSON were masked")
+        same(
+            [list(json.loads(it.value)) for it in Client(stage.load(copy).bootstrap).records("documents")],
+            [list(it) for it in records],
+        )
+    assert copies[0].files()["masking.txt"].endswith(b": due date, roles, title\n"), copies[0].files()["masking.txt"]
+
+
+def test_the_number_of_cores_does_not_change_the_copy(stage):
+    records = [
+        {"key": f"user{n}@mail.test", "value": json.dumps({"n": n, "to": f"{n}@mail.test"})} for n in range(20_000)
+    ]
+    source, cores = OwnSource(stage, {"mails": records}), os.sched_getaffinity(0)
+    on_all = source.copy("--mask-all --mask to").succeeds()
+    # The command inherits this thread's cores.
+    os.sched_setaffinity(0, {min(cores)})
+    try:
+        on_one = source.copy("--mask-all --mask to")
+    finally:
+        os.sched_setaffinity(0, cores)
+    assert on_one.succeeds().files() == on_all.files()
+
+
 def test_the_search_covers_only_named_masks(stage):
     source = OwnSource(stage, {"users": [{"value": json.dumps({"email": EMAIL, "note": f"Write to {EMAIL}"})}]})
-    source.copy("--mask-all --mask email --fail-if-readable").succeeds()
-    source.copy("--mask-all --keep note --mask email --fail-if-readable").fails("in field note of 1 record")
+    source.copy("--mask-all --mask email").succeeds()
+    source.copy("--mask-all --keep note --mask email").fails("in field note of 1 record")
     for line in ("--mask-all --fail-if-readable", "--mask email --keep note"):
         same(source.copy(line).process.wait(TIMEOUT.seconds), 2)
 
@@ -87,4 +130,6 @@ def test_the_search_covers_only_named_masks(stage):
 def test_keys_that_would_merge_are_an_error(stage):
     source = OwnSource(stage, {"t": [{"key": json.dumps({"id": 7, "paid": it})} for it in (True, False)]})
     same(source.copy("--mask-all").fails("offset 1 of t-0", "Add --keep").files(), {})
-    same(len({it.key for it in Client(stage.load(source.copy("--mask-all --keep paid")).bootstrap).records("t")}), 2)
+    same(
+        len({it.key for it in Client(stage.load(source.copy("--mask-all --keep @key.paid")).bootstrap).records("t")}), 2
+    )

@@ -121,7 +121,7 @@ def test_schemas_stay_intact_and_values_within_their_types(stage):
     key = {"schema": fields("shop.Key", id=of("int32")), "payload": {"id": after["int"]}}
     keys, values = converted([json.dumps(each).encode() for each in (key, value)])
     source = OwnSource(stage, {"customers": [{"key": keys[0], "value": each} for each in values]})
-    copy = source.copy("--mask name --mask after --mask @key")
+    copy = source.copy("--mask name --mask after --mask to --mask @key")
     says(copy, "to fit int8, int16 or Year")
     same(copy.containing(EMAIL), [])
 

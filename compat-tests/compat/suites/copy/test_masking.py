@@ -43,7 +43,8 @@ def test_the_search_for_clear_text_finds_it_in_base64(stage):
 
 
 def test_a_path_masks_only_its_field(stage):
-    copy = stage.copy(f"--topic orders-.*|customers --mask customer.name {stage.with_registry}").succeeds()
+    line = f"--topic orders-.*|customers --mask customer.name {stage.with_registry}"
+    copy = stage.copy(f"{line} --allow-readable customers:name").succeeds()
     same(copy.containing(*NAMES), ["topics/customers-0.jsonl"])
 
 

@@ -6,11 +6,13 @@
 
 use super::error::{CopyError, Result};
 use super::progress::note;
+use super::spool::WRITE_BYTES;
+use super::withheld::{Content, Withheld};
 use ottla_os::file::{create_private, create_private_dir, open_file_or_dir, remove, rename, sync_all};
 use ottla_os::path::is_device_name;
 use std::collections::{BTreeSet, VecDeque};
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::thread::{self, JoinHandle};
 
@@ -24,6 +26,8 @@ pub(super) struct Directory {
     created_files: BTreeSet<PathBuf>,
     syncs: VecDeque<(PathBuf, JoinHandle<io::Result<()>>)>,
     stems: Stems,
+    /// Between `withhold` and `release`, all files are in here.
+    withheld: Option<Withheld>,
 }
 
 impl Directory {
@@ -34,6 +38,7 @@ impl Directory {
             created_files: BTreeSet::new(),
             syncs: VecDeque::new(),
             stems: Stems::default(),
+            withheld: None,
         };
         dir.create_dirs(root)?;
         if fs::read_dir(root).map_err(failure(root))?.next().is_some() {
@@ -44,6 +49,43 @@ impl Directory {
 
     pub(super) fn root(&self) -> &Path {
         &self.root
+    }
+
+    pub(super) fn withhold(&mut self) -> Result<()> {
+        self.withheld = Some(Withheld::create(&self.root).map_err(failure(&self.root))?);
+        Ok(())
+    }
+
+    /// Writes the withheld files, if there are any.
+    pub(super) async fn release(&mut self) -> Result<()> {
+        let Some(withheld) = self.withheld.take() else { return Ok(()) };
+        let mut buffer = vec![0; WRITE_BYTES];
+        for name in withheld.names() {
+            let (mut content, path) = (withheld.content(name), self.root.join(name));
+            let mut file = self.open(&path)?;
+            while let count @ 1.. = content.read(&mut buffer).map_err(failure(&path))? {
+                file.write_all(&buffer[..count]).map_err(failure(&path))?;
+                // A signal can cancel the copy only while it yields.
+                tokio::task::coop::consume_budget().await;
+            }
+            drop(file);
+            self.check_size(name, content.position)?;
+            self.start_sync(name)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn content(&self, relative: &str) -> Content {
+        self.withheld.as_ref().map_or_else(|| Content::at(self.root.join(relative)), |it| it.content(relative))
+    }
+
+    /// NFS may report a failed write only to `close`, whose result the standard library discards.
+    pub(super) fn check_size(&self, relative: &str, written: u64) -> Result<()> {
+        let path = self.root.join(relative);
+        match self.content(relative).size().map_err(failure(&path))? {
+            found if found == written => Ok(()),
+            found => Err(failure(&path)(io::Error::other(format!("it has {found} bytes, but {written} were written")))),
+        }
     }
 
     fn create_dirs(&mut self, path: &Path) -> Result<()> {
@@ -68,6 +110,9 @@ impl Directory {
 
     /// Appends to a file, which the first call creates. A file that stays in the copy needs `start_sync` afterwards.
     pub(super) fn append(&mut self, relative: &str, pieces: &[&[u8]]) -> Result<()> {
+        if let Some(withheld) = &mut self.withheld {
+            return pieces.iter().try_for_each(|bytes| withheld.append(relative, bytes)).map_err(failure(&self.root));
+        }
         let path = self.root.join(relative);
         let mut file = self.open(&path)?;
         pieces.iter().try_for_each(|bytes| file.write_all(bytes)).map_err(failure(&path))
@@ -84,6 +129,10 @@ impl Directory {
     }
 
     pub(super) fn rename(&mut self, from: &str, to: &str) -> Result<()> {
+        if let Some(withheld) = &mut self.withheld {
+            withheld.rename(from, to);
+            return Ok(());
+        }
         let (from, to) = (self.root.join(from), self.root.join(to));
         // Creating the target first ensures that no file of another copy is replaced.
         self.open(&to)?;
@@ -93,6 +142,10 @@ impl Directory {
     }
 
     pub(super) fn remove(&mut self, relative: &str) -> Result<()> {
+        if let Some(withheld) = &mut self.withheld {
+            withheld.remove(relative);
+            return Ok(());
+        }
         let path = self.root.join(relative);
         remove(&path).map_err(failure(&path))?;
         self.created_files.remove(&path);
@@ -101,6 +154,9 @@ impl Directory {
 
     /// Syncs a file in the background. A later call or `finish` reports a failure.
     pub(crate) fn start_sync(&mut self, relative: &str) -> Result<()> {
+        if self.withheld.is_some() {
+            return Ok(());
+        }
         self.await_syncs(SYNCS_MAX - 1)?;
         let path = self.root.join(relative);
         let file = File::options().write(true).open(&path).map_err(failure(&path))?;
@@ -142,6 +198,7 @@ impl Directory {
 impl Drop for Directory {
     fn drop(&mut self) {
         // Windows cannot remove a directory while one of its files is open.
+        self.withheld = None;
         let _ = self.await_syncs(0);
         let files = self.created_files.iter().rev().map(|path| (path, remove(path)));
         for (path, removed) in files.chain(self.created_dirs.iter().rev().map(|path| (path, fs::remove_dir(path)))) {

@@ -132,7 +132,7 @@ impl fmt::Display for CopyError {
             Self::MaskRecord { partition, offset, cause, advice } => {
                 write!(f, "At offset {offset} of {partition}, {cause}. {advice}")
             }
-            Self::Readable(problem) => write!(f, "{problem}, and --fail-if-readable is set"),
+            Self::Readable(problem) => write!(f, "{problem}"),
             Self::Check { path, cause } => write!(f, "Cannot search {} for masked values: {cause}", path.display()),
             Self::NotEmpty { dir } => {
                 write!(f, "{} is not empty. --to must name a new or empty directory", dir.display())

@@ -1,24 +1,23 @@
-//! Connects `mask` to the copy: gives each topic its masks and the secret, passes on each record with its schemas, and
-//! words the result.
+//! Connects `mask` to the copy: gives each topic its masks and the secret, masks its records on all cores, and
+//! words the result. What depends on the order of the records is done by the calling thread.
 
 use super::directory::Directory;
 use super::error::{CopyError, Result};
 use super::leaks::{self, Originals};
-use super::mask::{self, Encoding, MaskAll, MaskError, Masked, Masker, Part, Replaced, Report};
+use super::mask::{self, MaskAll, MaskError, Masked, Masker, Names, Replaced, Report};
 use super::options::{Options, TopicPattern};
+use super::pool;
 use super::progress::note;
-use super::schemas::{framing, is_plausible};
+use super::record::{Record, Run};
+use super::schemas::is_plausible;
 use super::secret::read_secret;
 use crate::doctor::text::{option, printable};
-use crate::words::{counted, some_of};
+use crate::words::counted;
 use ottla_client::Error;
-use ottla_client::consumer::ConsumerRecord;
-use ottla_kafka_tools::console::schemas::Schema;
-use ottla_record::schema_id::{Framing, Side};
+use ottla_record::schema_id::Side;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-/// If more topics need `--repartition`, they share one warning, and their own are only in [`DETAILS_FILE`].
-const MISPLACED_PRINTED_MAX: usize = 2;
 const DETAILS_FILE: &str = "masking.txt";
 
 /// One `--mask` or `--mask-in`.
@@ -53,13 +52,15 @@ pub(super) struct Summary {
 pub(super) struct Masking {
     masks: Vec<Mask>,
     all: Option<MaskAll>,
-    secret: Vec<u8>,
+    /// The state of `all` for each thread.
+    threads: Vec<Option<MaskAll>>,
+    /// The maskers of the topics get the secret from this one.
+    template: Masker,
+    names: Arc<Names>,
     has_registry: bool,
     topics: BTreeMap<String, Masker>,
     /// The values that `masks` have selected. Those that only `all` masks are not searched for.
     originals: Originals,
-    /// The topics whose masked keys belong in other partitions, each with its warning.
-    pub misplaced: Vec<(String, String)>,
 }
 
 impl Masking {
@@ -75,11 +76,13 @@ impl Masking {
             None => ottla_security::random::<32>().to_vec(),
         };
         // Mistakes in the options are reported before connecting.
-        Masker::new(&Vec::from_iter(masks.iter().map(|it| &it.field)), &secret).map_err(CopyError::Mask)?;
+        let template =
+            Masker::new(&Vec::from_iter(masks.iter().map(|it| &it.field)), &secret).map_err(CopyError::Mask)?;
         let has_registry = options.schema_registry.is_some();
         let all = options.mask_all.then(|| MaskAll::new(&options.keep)).transpose().map_err(CopyError::Mask)?;
-        let (topics, originals, misplaced) = Default::default();
-        Ok(Some(Masking { masks, all, secret, has_registry, topics, originals, misplaced }))
+        let threads = Vec::from_iter((0..pool::threads()).map(|_| all.as_ref().map(MaskAll::fork)));
+        let (names, topics, originals) = Default::default();
+        Ok(Some(Masking { masks, all, threads, template, names, has_registry, topics, originals }))
     }
 
     /// Gives each topic its masks. Fails if a mask applies to none.
@@ -89,7 +92,7 @@ impl Masking {
             for mask in &self.masks {
                 fields.extend(mask.applies_to(topic)?.then_some(&mask.field));
             }
-            self.topics.insert(topic.to_owned(), Masker::new(&fields, &self.secret).map_err(CopyError::Mask)?);
+            self.topics.insert(topic.to_owned(), self.template.with_masks(&fields).map_err(CopyError::Mask)?);
         }
         match self.masks.iter().find(|mask| self.counts(mask).next().is_none()) {
             Some(mask) => Err(CopyError::Mask(MaskError::NoTopic(mask.option()))),
@@ -97,42 +100,59 @@ impl Masking {
         }
     }
 
-    /// Masks a record of a planned topic, given the schemas of its key and its value. Returns `None` if no mask applies
-    /// to the topic.
-    pub(super) fn record(
+    /// Whether the finished copy is searched for masked values.
+    pub(super) fn needs_search(&self) -> bool {
+        !self.masks.is_empty()
+    }
+
+    pub(super) fn applies_to(&self, topic: &str) -> bool {
+        self.all.is_some() || !self.topics[topic].tally.matches.is_empty()
+    }
+
+    /// Sets the names in JSON that are fields.
+    pub(super) fn use_names(&mut self, names: Names) {
+        self.names = Arc::new(names);
+        self.topics.values_mut().for_each(|masker| masker.names = self.names.clone());
+    }
+
+    pub(super) fn set_record_count(&mut self, topic: &str, records: usize) {
+        self.topics.get_mut(topic).expect("only planned topics are written").tally.records = records as u64;
+    }
+
+    /// Masks the records, and passes each to `write` in order, after the index of its topic.
+    pub(super) fn mask<'r>(
         &mut self,
-        record: &ConsumerRecord<'_>,
-        [of_key, of_value]: [Option<(&Schema, Framing<'_>)>; 2],
-        headers: &[(&[u8], Option<&[u8]>)],
-    ) -> Result<Option<Masked>> {
-        let ConsumerRecord { partition, offset, fields, .. } = *record;
-        let masker = self.topics.get_mut(&partition.topic).expect("only planned topics are written");
-        masker.tally.records += 1;
-        if masker.tally.matches.is_empty() && self.all.is_none() {
-            return Ok(None);
-        }
-        let failed = |cause: MaskError| {
-            let advice = cause.advice(&partition.topic, self.has_registry);
-            CopyError::MaskRecord { partition: partition.clone(), offset, cause: Box::new(cause), advice }
+        runs: Vec<Run<'r>>,
+        mut write: impl FnMut(usize, &Record<'_>, &Masked) -> Result<()>,
+    ) -> Result<()> {
+        let jobs = Vec::from_iter(runs.into_iter().map(|run| (self.topics[&run.partition.topic].fork(), run)));
+        let has_registry = self.has_registry;
+        let work = |all: &mut Option<MaskAll>, (mut masker, run): (Masker, Run<'r>)| {
+            let mut results = Vec::new();
+            let outcome = run.for_each(|record| {
+                results.push(mask_record(&mut masker, all.as_mut(), record).map_err(failed(record, has_registry))?);
+                Ok(())
+            });
+            outcome.map(|()| (run, results, masker.tally))
         };
-        if let Some(unknown) = framing(Side::Key, &fields).filter(|it| of_key.is_none() && is_plausible(it)) {
-            if fields.key.is_some_and(|key| mask::may_be_long(key, unknown.prefix_bytes)) {
-                masker.tally.numeric_keys += 1;
-            } else if masker.searches_keys() && self.all.is_none() {
-                // The masker would pass such a key on as plain bytes, with its fields in the clear.
-                return Err(failed(MaskError::UnknownKeySchema));
-            }
-        }
-        let key = fields.key.map(|bytes| Part { bytes, encoding: of_key.map(encoding) });
-        let value = fields.value.map(|bytes| Part { bytes, encoding: of_value.map(encoding) });
-        let masked = match &mut self.all {
-            Some(all) => all.record(&partition.topic, masker, [key, value], headers).map_err(failed)?,
-            None => masker.record(key, value, headers).map_err(failed)?,
-        };
-        for Replaced { mask, field, original, replacement } in &masked.replaced {
-            self.originals.add(leaks::Masked { mask, field, original, replacement });
-        }
-        Ok(Some(masked))
+        pool::map(&mut self.threads, jobs, work, |outcome| {
+            let (run, results, tally) = outcome?;
+            let (topic, mut results) = (&run.partition.topic, results.into_iter());
+            let masker = self.topics.get_mut(topic).expect("only planned topics are written");
+            masker.tally.merge(tally);
+            run.for_each(|record| {
+                let mut masked = results.next().expect("every record has a result");
+                if let Some(all) = &mut self.all
+                    && let Some(key) = record.part(Side::Key)
+                {
+                    all.separate_key(topic, masker, key, &mut masked).map_err(failed(record, has_registry))?;
+                }
+                for Replaced { mask, field, original, replacement } in &masked.replaced {
+                    self.originals.add(leaks::Masked { mask, field, original, replacement });
+                }
+                write(run.topic, record, &masked)
+            })
+        })
     }
 
     pub(crate) fn originals(&self) -> &Originals {
@@ -150,25 +170,23 @@ impl Masking {
             let options = unmatched.into_iter().map(Mask::option).collect();
             return Err(CopyError::Mask(MaskError::Unmatched { options, has_wildcards }));
         }
-        let (lines, mut details, mut warnings) = match &self.all {
+        let (mut lines, mut details, mut warnings) = match &self.all {
             Some(all) => {
                 (summary_of_all(&report), report.kept_by_topic(), all.unmatched().map(unmatched_keep).collect())
             }
             None => (summary_of_masks(&report), report.topics(), [report.misses(), self.long_keys(&report)].concat()),
         };
         warnings.extend(report.warnings());
-        let (topics, misplaced): (Vec<_>, Vec<_>) = self.misplaced.iter().cloned().unzip();
-        if topics.len() > MISPLACED_PRINTED_MAX {
-            warnings.push(format!(
-                "In topics {}, masked keys belong in different partitions, so a join with newly produced or \
-                 repartitioned records will miss them. Add --repartition to move them, which changes offsets. See \
-                 {DETAILS_FILE} in the copy.",
-                some_of(&topics)
-            ));
-            details.extend(misplaced);
-        } else {
-            warnings.extend(misplaced);
-        }
+        lines.extend(report.named(|tally| tally.has_masked_names).map(|topics| {
+            format!(
+                "In {topics}, names in JSON were masked too, because they may be data. If one is a rare field, \
+                 --mask NAME shows the name and hides its values."
+            )
+        }));
+        let names = self.names.stayed();
+        details.extend(
+            (!names.is_empty()).then(|| format!("Names that stayed, as fields of many records: {}", names.join(", "))),
+        );
         dir.write(DETAILS_FILE, &String::from_iter(details.iter().map(|line| printable(line) + "\n")))?;
         Ok(Summary { lines, warnings })
     }
@@ -191,8 +209,40 @@ impl Masking {
     }
 }
 
+fn mask_record(
+    masker: &mut Masker,
+    all: Option<&mut MaskAll>,
+    record: &Record<'_>,
+) -> std::result::Result<Masked, MaskError> {
+    if let Some(unknown) = record.unknown_schema(Side::Key).filter(is_plausible) {
+        if record.payloads[0].is_some_and(|key| mask::may_be_long(key, unknown.prefix_bytes)) {
+            masker.tally.numeric_keys += 1;
+        } else if masker.searches_keys() && all.is_none() {
+            // The masker would pass such a key on as plain bytes, with its fields in the clear.
+            return Err(MaskError::UnknownKeySchema);
+        }
+    }
+    let [key, value] = record.parts();
+    match all {
+        Some(all) => all.record(masker, [key, value], record.headers),
+        None => masker.record(key, value, record.headers),
+    }
+}
+
+fn failed(record: &Record<'_>, has_registry: bool) -> impl FnOnce(MaskError) -> CopyError {
+    let Record { partition, offset, .. } = *record;
+    move |cause| {
+        let advice = cause.advice(&partition.topic, has_registry);
+        CopyError::MaskRecord { partition: partition.clone(), offset, cause: Box::new(cause), advice }
+    }
+}
+
 fn unmatched_keep(keep: &str) -> String {
-    let advice = if keep.contains(',') { "Repeat the option for each field" } else { "Names are case-sensitive" };
+    let advice = if keep.contains(',') {
+        "Repeat the option for each field"
+    } else {
+        "Write the path from the root, as in customer.name or @key.id. Names are case-sensitive"
+    };
     format!("{} matched nothing. {advice}.", option("--keep", keep))
 }
 
@@ -233,21 +283,11 @@ fn summary_of_all(report: &Report<'_>) -> Vec<String> {
     lines.extend(
         report.with_kept_values().map(|topics| format!("  Kept as a whole: the values without fields in {topics}")),
     );
-    lines.push(
-        "  Also readable: schemas, the records' timestamps, and the names of topics, groups, headers and fields, \
-         including all names in JSON that look like identifiers"
-            .to_owned(),
-    );
+    lines.push(format!(
+        "  Also readable: schemas, the records' timestamps, and the names of topics, groups, headers and fields (for \
+         those in JSON, see {DETAILS_FILE})"
+    ));
     lines
-}
-
-fn encoding<'a>((schema, framing): (&'a Schema, Framing<'a>)) -> Encoding<'a> {
-    let schema = match schema {
-        Schema::Avro(schema) => mask::Schema::Avro(schema),
-        Schema::Protobuf(schema) => mask::Schema::Protobuf(schema),
-        Schema::Json(schema) => mask::Schema::Json(schema),
-    };
-    Encoding { schema, prefix_bytes: framing.prefix_bytes, header_indexes: framing.indexes }
 }
 
 #[cfg(test)]
@@ -257,7 +297,7 @@ mod tests {
     #[test]
     fn an_unmatched_list_gets_a_hint_to_repeat_the_option() {
         assert!(unmatched_keep("a,b").ends_with(" matched nothing. Repeat the option for each field."));
-        assert_eq!(unmatched_keep("a"), "--keep a matched nothing. Names are case-sensitive.");
+        assert!(unmatched_keep("a").starts_with("--keep a matched nothing. Write the path from the root"));
     }
 
     #[test]

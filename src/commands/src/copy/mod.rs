@@ -2,8 +2,9 @@
 //!
 //! `plan`, `offsets`, `groups`, `estimate` and `last` decide what is copied. `reader` fetches from all brokers at once,
 //! with a `cursor` for each partition. `transfer` hands the records to `schemas` and `catalog`, which collect their
-//! schemas, and to `writer`, which passes them through `mask` and `line` into the `directory`. `seed` describes the
-//! result. One task owns all state, and a second thread receives the responses.
+//! schemas, and through `masking` to `writer`, which puts each as a `line` into the `directory`. `seed` describes the
+//! result. Before that, `survey` samples the topics for `mask`, and afterwards `leaks` searches the files. One task owns
+//! all state, a second thread receives the responses, and the `pool` masks and searches.
 //!
 //! Invariants
 //! - The source is only read: no group is joined, no offset is committed, and no topic is created.
@@ -30,16 +31,20 @@ mod omission;
 mod options;
 mod placement;
 mod plan;
+mod pool;
 mod progress;
 mod reader;
+mod record;
 mod repartition;
 mod schemas;
 mod secret;
 mod seed;
 mod settings;
 mod spool;
+mod survey;
 mod times;
 mod transfer;
+mod withheld;
 mod writer;
 
 pub use omission::Missing;
@@ -104,12 +109,16 @@ async fn main(options: &Options) -> ottla_client::Result<u8> {
 
 async fn copy(options: &Options, progress: &Progress) -> Result<()> {
     let started = Instant::now();
-    let mut output = Output::new(Masking::of(options)?, Directory::create(&options.to)?, options.repartition);
+    let mut masking = Masking::of(options)?;
+    let mut output = Output::new(Directory::create(&options.to)?, options.repartition);
+    if masking.as_ref().is_some_and(Masking::needs_search) {
+        output.dir.withhold()?;
+    }
     let (client, mut schemas) = connect(options).await?;
     let allowed = Allowed(&options.allow_missing);
     let source = Source { client: &client, rate: options.rate, progress, allowed };
     let mut topics = plan::topics(&client, &options.topics).await?;
-    output.masking.as_mut().map_or(Ok(()), |it| it.plan(topics.iter().map(|topic| topic.name.as_str())))?;
+    masking.as_mut().map_or(Ok(()), |it| it.plan(topics.iter().map(|topic| topic.name.as_str())))?;
     plan::select_partitions(&mut topics, &options.partitions)?;
     if let Some(schemas) = &mut schemas {
         schemas.add_topics(&topics, allowed).await?;
@@ -127,11 +136,15 @@ async fn copy(options: &Options, progress: &Progress) -> Result<()> {
     if let Slice::Last(count) = options.slice {
         last::find_starts(source, &mut topics, count).await?;
     }
+    if let Some(masking) = &mut masking {
+        let masked = Vec::from_iter(topics.iter_mut().filter(|it| masking.applies_to(&it.name)));
+        masking.use_names(survey::find_fields(source, masked, schemas.as_mut()).await?);
+    }
 
-    let writers = transfer::run(source, &mut topics, schemas.as_mut(), &mut output).await?;
+    let writers = transfer::run(source, &mut topics, schemas.as_mut(), masking.as_mut(), &mut output).await?;
     groups::clamp(&mut groups, &topics);
     let (mut topic_entries, mut files, mut unknown_schemas) = (String::new(), Vec::new(), Vec::new());
-    for (topic, writer) in topics.iter_mut().zip(writers) {
+    for (topic, (writer, known)) in topics.iter_mut().zip(writers) {
         let mut written = writer.finish(&mut output, topic, &mut groups).await?;
         if schemas.is_some() && written.without_schema > 0 {
             allowed.require(Omission::UnknownSchemas { topic: topic.name.clone(), records: written.without_schema })?;
@@ -142,27 +155,25 @@ async fn copy(options: &Options, progress: &Progress) -> Result<()> {
             unknown_schemas.push(masking::unknown_schemas(&topic.name, records, schemas.is_some()));
         }
         topic_entries += &describe_topic(topic, &written, schemas.as_ref());
-        files.push((topic.name.clone(), written.files));
+        masking.iter_mut().for_each(|it| it.set_record_count(&topic.name, written.records));
+        files.push(leaks::TopicFiles { topic: topic.name.clone(), files: written.files, schemas: known.resolved });
     }
-    let mut summary = output.masking.as_ref().map_or(Ok(Summary::default()), |it| it.finish(&mut output.dir))?;
+    let mut summary = masking.as_ref().map_or(Ok(Summary::default()), |it| it.finish(&mut output.dir))?;
     summary.warnings.splice(..0, unknown_schemas);
     if let Some(schemas) = &mut schemas {
         schemas.finish(allowed).await?;
     }
     let versions = schemas.as_ref().map_or(Ok(Vec::new()), |it| catalog::in_load_order(&it.catalog.versions))?;
-    if let Some(masking) = &output.masking {
-        let copied = leaks::Contents { root: output.dir.root(), topics: &files, groups: &groups, versions: &versions };
+    if let Some(masking) = &masking {
+        let copied = leaks::Contents { dir: &output.dir, topics: &files, groups: &groups, versions: &versions };
         let (findings, problem) = leaks::check(masking.originals(), copied, &options.allow_readable).await?;
         summary.warnings.extend(findings);
-        match problem {
-            Some(problem) if options.fail_if_readable => {
-                summary.warnings.iter().for_each(|warning| note(warning));
-                return Err(CopyError::Readable(problem));
-            }
-            Some(problem) => summary.warnings.push(format!("Warning: {problem}. Check the copy before you share it.")),
-            None => {}
+        if let Some(problem) = problem {
+            summary.warnings.iter().for_each(|warning| note(warning));
+            return Err(CopyError::Readable(problem));
         }
     }
+    output.dir.release().await?;
     let schema_entries = seed::schemas(&versions, &mut output.dir)?;
     let path = output.dir.finish(&seed::text(&schema_entries, &topic_entries, &groups))?;
 

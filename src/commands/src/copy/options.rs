@@ -31,7 +31,6 @@ pub struct Options {
     /// The fields that `mask_all` leaves readable.
     pub keep: Vec<String>,
     pub repartition: Repartition,
-    pub fail_if_readable: bool,
     pub allow_readable: Vec<String>,
 }
 

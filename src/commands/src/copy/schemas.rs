@@ -23,10 +23,8 @@ const MISSES_MAX: usize = 200;
 const PAGE_SIZE: &str = "200";
 const LISTED_MAX: usize = 500_000;
 
-/// Returns how a key or value names its schema. Numbers below 1 do not count: registries do not assign them, and every
-/// small key of `LongSerializer` begins like the id 0.
-pub(crate) fn framing<'a>(side: Side, record: &RecordView<'a>) -> Option<Framing<'a>> {
-    side.framing(record).filter(|it| !matches!(it.id, SchemaId::Number(..1)))
+fn framing<'a>(side: Side, record: &RecordView<'a>) -> Option<Framing<'a>> {
+    super::record::framing(side, side.of(record)?, record.headers())
 }
 
 /// Whether this is probably a real schema id. Registries count up from 1 or 100,000.

@@ -6,11 +6,9 @@
 
 use super::directory::{Directory, failure};
 use super::error::Result;
-use ottla_os::file::read_at;
-use std::fs::File;
+use super::withheld::Content;
 use std::io::{self, Cursor, Read};
 use std::mem;
-use std::path::PathBuf;
 
 const BUFFERS_BYTES_MAX: usize = 16 << 20;
 pub(crate) const WRITE_BYTES: usize = 256 << 10;
@@ -93,12 +91,7 @@ impl Spool {
     pub(crate) fn publish(&mut self, dir: &mut Directory, id: PartId, name: &str) -> Result<()> {
         self.flush(dir, id, &[])?;
         self.take_buffer(id);
-        // NFS may report a failed write only to `close`, whose result the standard library discards.
-        let path = dir.root().join(id.file());
-        let (found, written) = (path.metadata().map_err(failure(&path))?.len(), self.bytes(id));
-        if found != written {
-            return Err(failure(&path)(io::Error::other(format!("it has {found} bytes, but {written} were written"))));
-        }
+        dir.check_size(&id.file(), self.bytes(id))?;
         dir.rename(&id.file(), name)?;
         dir.start_sync(name)
     }
@@ -108,7 +101,7 @@ impl Spool {
         let mut buffer = vec![0; self.bytes(from).min(WRITE_BYTES as u64) as usize];
         let mut reader = self.take(dir, from);
         loop {
-            match reader.read(&mut buffer).map_err(failure(&reader.path))? {
+            match reader.read(&mut buffer).map_err(failure(dir.root()))? {
                 0 => return reader.remove(dir),
                 count => self.append(dir, to, &buffer[..count])?,
             }
@@ -118,14 +111,13 @@ impl Spool {
     /// Ends a part, and returns its content.
     pub(super) fn take(&mut self, dir: &Directory, id: PartId) -> PartReader {
         let (file_bytes, rest) = (self.parts[id.0].file_bytes, Cursor::new(self.take_buffer(id)));
-        PartReader { id, path: dir.root().join(id.file()), position: 0, file_bytes, rest }
+        PartReader { id, content: dir.content(&id.file()), file_bytes, rest }
     }
 }
 
 pub(super) struct PartReader {
     id: PartId,
-    path: PathBuf,
-    position: u64,
+    content: Content,
     file_bytes: u64,
     rest: Cursor<Vec<u8>>,
 }
@@ -138,11 +130,10 @@ impl PartReader {
 
 impl Read for PartReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.position >= self.file_bytes {
+        if self.content.position >= self.file_bytes {
             return self.rest.read(buffer);
         }
-        let count = read_at(&File::open(&self.path)?, buffer, self.position)?;
-        self.position += count as u64;
+        let count = self.content.read(buffer)?;
         if count == 0 && !buffer.is_empty() { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(count) }
     }
 }

@@ -1,24 +1,34 @@
-//! Passes the planned slices from the reader to the writers, and reports what reading them has shown.
+//! Passes the planned slices from the reader through the masks to the writers, and reports what reading them has shown.
 
 use super::cursor::{Cursor, Purpose};
 use super::error::{COPY_LESS, Result};
+use super::fetch::Chunk;
 use super::limits::SEED_BYTES_MAX;
 use super::lookups::CONCURRENT_REQUESTS;
+use super::masking::Masking;
 use super::placement;
 use super::plan::{self, Topic};
 use super::progress::note;
 use super::reader::{Reader, Source};
+use super::record::{Record, Run};
 use super::schemas::{Schemas, TopicSchemas};
 use super::writer::{Output, TopicWriter};
 use crate::words::{bytes, some_of};
+use std::mem;
 
-/// Returns the writer of each topic. The slices are final afterwards.
+/// The size of the records that one thread masks at a time, and of those that are copied for all threads.
+const RUN_BYTES: usize = 64 << 10;
+const STEP_BYTES: usize = 8 << 20;
+
+/// Returns the writer of each topic, with its schemas if the search needs them. The slices are final afterwards.
 pub(super) async fn run(
     source: Source<'_>,
     topics: &mut [Topic],
     mut schemas: Option<&mut Schemas>,
+    mut masking: Option<&mut Masking>,
     output: &mut Output,
-) -> Result<Vec<TopicWriter>> {
+) -> Result<Vec<(TopicWriter, TopicSchemas)>> {
+    let keeps_schemas = masking.as_ref().is_some_and(|it| it.needs_search());
     let mut writers = Vec::from_iter(topics.iter().map(|topic| TopicWriter::new(output, topic)));
     let mut known = Vec::from_iter(topics.iter().map(|_| TopicSchemas::default()));
     let (mut cursors, mut topic_of, mut unfinished) = (Vec::new(), Vec::new(), vec![0_usize; topics.len()]);
@@ -37,11 +47,10 @@ pub(super) async fn run(
             if let Some(schemas) = &mut schemas {
                 schemas.resolve(&mut known, group).await?;
             }
+            write(group, &known, masking.as_deref_mut(), &mut writers, output)?;
             for &(topic, ref chunk) in group {
-                let (writer, resolved) = (&mut writers[topic], schemas.is_some().then_some(&known[topic].resolved));
-                chunk.for_each(|record| writer.write(output, record, resolved))?;
                 unfinished[topic] -= usize::from(chunk.is_last);
-                if unfinished[topic] == 0 {
+                if unfinished[topic] == 0 && !keeps_schemas {
                     // Parsed schemas are large, and there may be thousands of topics.
                     known[topic] = TopicSchemas::default();
                 }
@@ -67,7 +76,44 @@ pub(super) async fn run(
     plan::refresh(source.client, topics.iter_mut().flat_map(|topic| &mut topic.partitions)).await?;
     apply_observations(topics);
     placement::compare(writers.iter_mut().map(|it| &mut it.placement));
-    Ok(writers)
+    Ok(writers.into_iter().zip(known).collect())
+}
+
+/// Each chunk comes with the index of its topic in `known` and `writers`.
+fn write(
+    chunks: &[(usize, Chunk)],
+    known: &[TopicSchemas],
+    mut masking: Option<&mut Masking>,
+    writers: &mut [TopicWriter],
+    output: &mut Output,
+) -> Result<()> {
+    let (mut runs, mut bytes) = (Vec::new(), 0);
+    for &(topic, ref chunk) in chunks {
+        let schemas = &known[topic].resolved;
+        let Some(masking) = masking.as_deref_mut().filter(|it| it.applies_to(&chunk.partition.topic)) else {
+            chunk.for_each(|record| Record::with(record, schemas, |it| writers[topic].write(output, it, None)))?;
+            continue;
+        };
+        let mut run = Run::new(topic, &chunk.partition, schemas);
+        chunk.for_each(|record| {
+            if run.memory_bytes() >= RUN_BYTES {
+                bytes += run.memory_bytes();
+                runs.push(mem::replace(&mut run, Run::new(topic, &chunk.partition, schemas)));
+            }
+            // Decompression can make a response much larger than it was.
+            if bytes >= STEP_BYTES {
+                bytes = 0;
+                masking
+                    .mask(mem::take(&mut runs), |topic, it, masked| writers[topic].write(output, it, Some(masked)))?;
+            }
+            run.push(record);
+            Ok(())
+        })?;
+        bytes += run.memory_bytes();
+        runs.push(run);
+    }
+    let Some(masking) = masking else { return Ok(()) };
+    masking.mask(runs, |topic, it, masked| writers[topic].write(output, it, Some(masked)))
 }
 
 fn apply_observations(topics: &mut [Topic]) {

@@ -1,4 +1,4 @@
-//! Masks the records of one topic, formats them as lines, and passes them to its `files`.
+//! Formats the records of one topic as lines, and passes them to its `files`.
 //!
 //! Topics and partitions may be interleaved in any way, but each partition must arrive in offset order.
 //!
@@ -10,23 +10,21 @@ use super::files::Files;
 use super::groups::Groups;
 use super::limits::{FILE_BYTES_MAX, SEED_BYTES_MAX};
 use super::line::{self, Line, POSITION_BYTES_MAX};
-use super::mask::may_be_long;
-use super::masking::Masking;
+use super::mask::{Masked, may_be_long};
 use super::options::Repartition;
 use super::placement::Placement;
 use super::plan::Topic;
 use super::progress::note;
+use super::record::Record;
 use super::repartition::Sources;
-use super::schemas::{Resolved, framing, is_plausible};
+use super::schemas::is_plausible;
 use super::spool::Spool;
 use crate::words::counted;
 use ottla_client::Error;
-use ottla_client::consumer::ConsumerRecord;
 use ottla_record::schema_id::Side;
 
 /// The state that all topics share.
 pub(super) struct Output {
-    pub masking: Option<Masking>,
     pub dir: Directory,
     pub records: usize,
     /// The size of all records, as the loader counts it.
@@ -37,8 +35,8 @@ pub(super) struct Output {
 }
 
 impl Output {
-    pub(super) fn new(masking: Option<Masking>, dir: Directory, repartition: Repartition) -> Output {
-        Output { masking, dir, records: 0, seed_bytes: 0, repartition, spool: Spool::default(), line: Vec::new() }
+    pub(super) fn new(dir: Directory, repartition: Repartition) -> Output {
+        Output { dir, records: 0, seed_bytes: 0, repartition, spool: Spool::default(), line: Vec::new() }
     }
 }
 
@@ -72,35 +70,21 @@ impl TopicWriter {
         }
     }
 
-    pub(super) fn write(
-        &mut self,
-        output: &mut Output,
-        record: &ConsumerRecord<'_>,
-        resolved: Option<&Resolved>,
-    ) -> Result<()> {
-        let (mut is_schema_missing, mut is_long) = (false, false);
-        let schemas = Side::BOTH.map(|side| {
-            let framing = framing(side, &record.fields)?;
-            let schema = resolved.and_then(|it| it.get(&(side, framing.id))?.as_ref());
-            if schema.is_none() && is_plausible(&framing) {
-                is_long =
-                    side == Side::Key && record.fields.key.is_some_and(|key| may_be_long(key, framing.prefix_bytes));
-                is_schema_missing |= !is_long;
-            }
-            Some((schema?, framing))
-        });
-        let mut payloads = [record.fields.key, record.fields.value];
-        let mut headers = Vec::from_iter(record.fields.headers());
-        let masked = output.masking.as_mut().map_or(Ok(None), |it| it.record(record, schemas, &headers))?;
-        if let Some(masked) = &masked {
-            payloads = [masked.key.as_deref(), masked.value.as_deref()];
-            headers = headers.iter().zip(&masked.headers).map(|((name, _), value)| (*name, value.as_deref())).collect();
+    /// `masked` replaces the record's contents. It must be given in every topic that has a mask.
+    pub(super) fn write(&mut self, output: &mut Output, record: &Record<'_>, masked: Option<&Masked>) -> Result<()> {
+        let [of_key, of_value] = Side::BOTH.map(|side| record.unknown_schema(side).filter(is_plausible));
+        let is_long = of_key.zip(record.payloads[0]).is_some_and(|(it, key)| may_be_long(key, it.prefix_bytes));
+        let is_schema_missing = of_value.is_some() || (of_key.is_some() && !is_long);
+        let (mut payloads, mut headers) = (record.payloads, record.headers);
+        let new_headers: Vec<_>;
+        if let Some(masked) = masked {
+            new_headers = headers.iter().zip(&masked.headers).map(|((name, _), it)| (*name, it.as_deref())).collect();
+            (payloads, headers) = ([masked.key.as_deref(), masked.value.as_deref()], &new_headers[..]);
         }
         self.written.without_schema += usize::from(is_schema_missing);
         self.written.long_keys += usize::from(is_long && masked.is_none());
         self.written.altered += usize::from(headers.iter().any(|(key, _)| str::from_utf8(key).is_err()));
-        let line =
-            Line { timestamp: record.timestamp, timestamp_type: record.timestamp_type, payloads, headers: &headers };
+        let line = Line { timestamp: record.timestamp, timestamp_type: record.timestamp_type, payloads, headers };
         let bytes = line.seed_bytes();
         self.written.record_bytes_max = self.written.record_bytes_max.max(bytes);
         self.written.records += 1;
@@ -118,8 +102,8 @@ impl TopicWriter {
         if POSITION_BYTES_MAX + text.len() - position_bytes > FILE_BYTES_MAX {
             return Err(CopyError::RecordTooLarge { partition: record.partition.clone(), offset: record.offset });
         }
-        if let Some(masked) = masked.as_ref().filter(|_| *repartition != Repartition::Never) {
-            let [original, new] = masked.partition_keys(record.fields.key);
+        if let Some(masked) = masked.filter(|_| *repartition != Repartition::Never) {
+            let [original, new] = masked.partition_keys(record.payloads[0]);
             let targets = self.placement.add(partition, original, new);
             self.sources.append(spool, dir, partition, record.timestamp, record.offset, targets)?;
         }

@@ -1,16 +1,20 @@
-//! Decides whether the matches in one field are more than chance. Pure.
+//! Decides whether the matches in each field of a topic are more than chance. Pure.
+
+use super::originals::Originals;
+use super::scan::{Clues, Field};
+use std::collections::BTreeMap;
 
 /// By chance, an id matches an eighth as often as its neighbours, so it gets this far ahead in one of 8^6 fields.
 const LEAD_MIN: i64 = 6;
 const DISTINCT_WORDS_MIN: u64 = 5;
 const RECENT_MAX: usize = 64;
+/// Further fields count as their key, value or headers as a whole.
+const FIELDS_MAX: usize = 2_000;
 
 /// What a search has seen. The numbers are hashes.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Clue {
     Certain,
-    /// The next `Certain` is a value that most records of its masked field have.
-    Constant,
     Word(u64),
     /// The field holds a word, masked or not.
     AnyWord,
@@ -22,15 +26,55 @@ pub(crate) enum Clue {
     Neighbour(u64),
 }
 
+/// A field with a leak.
+#[derive(Debug, PartialEq)]
+pub(super) struct Finding {
+    pub field: Field,
+    pub records: u64,
+}
+
 #[derive(Default)]
-pub(crate) struct Evidence {
+pub(super) struct TopicEvidence {
+    /// The position of each field in `evidence`.
+    fields: BTreeMap<Field, usize>,
+    evidence: Vec<Evidence>,
+    records: u64,
+}
+
+impl TopicEvidence {
+    /// Adds the clues of the next records.
+    pub(super) fn add(&mut self, clues: Clues) {
+        let indexes = Vec::from_iter(clues.fields.into_iter().map(|field| self.index(field)));
+        for (field, record, clue) in clues.found {
+            self.evidence[indexes[field]].add(clue, self.records + record);
+        }
+        self.records += clues.records;
+    }
+
+    fn index(&mut self, mut field: Field) -> usize {
+        if self.fields.len() >= FIELDS_MAX && !self.fields.contains_key(&field) {
+            field.path.clear();
+        }
+        *self.fields.entry(field).or_insert_with(|| {
+            self.evidence.push(Evidence::default());
+            self.evidence.len() - 1
+        })
+    }
+
+    pub(super) fn findings(self, originals: &Originals) -> Vec<Finding> {
+        let pairs = originals.ids.saturating_mul(self.records);
+        let finding = |(field, index): (Field, usize)| Finding { field, records: self.evidence[index].leaks(pairs) };
+        self.fields.into_iter().map(finding).filter(|it| it.records > 0).collect()
+    }
+}
+
+#[derive(Default)]
+struct Evidence {
     matches: Records,
     certain: Records,
     words: Records,
     any_words: Records,
     distinct_words: u64,
-    /// The number of certain matches that are not constants.
-    varying: i64,
     digits_max: u32,
     has_neighbours: bool,
     /// The matching ids minus the matching neighbours, until that reaches `LEAD_MIN`.
@@ -54,16 +98,12 @@ impl Records {
 
 impl Evidence {
     /// `record` counts from 1.
-    pub(crate) fn add(&mut self, clue: Clue, record: u64) {
-        if !matches!(clue, Clue::AnyWord | Clue::Neighbour(_) | Clue::Constant) {
+    fn add(&mut self, clue: Clue, record: u64) {
+        if !matches!(clue, Clue::AnyWord | Clue::Neighbour(_)) {
             self.matches.add(record);
         }
         match clue {
-            Clue::Certain => {
-                self.certain.add(record);
-                self.varying += 1;
-            }
-            Clue::Constant => self.varying -= 1,
+            Clue::Certain => self.certain.add(record),
             Clue::AnyWord => self.any_words.add(record),
             Clue::Word(hash) => {
                 self.words.add(record);
@@ -91,13 +131,8 @@ impl Evidence {
         true
     }
 
-    /// Whether only constants were found.
-    pub(crate) fn is_constant(&self) -> bool {
-        self.varying == 0 && self.matches.count == self.certain.count
-    }
-
     /// Returns the number of records with a leak. `pairs` is the number of masked ids times that of records.
-    pub(crate) fn leaks(&self, pairs: u64) -> u64 {
+    fn leaks(&self, pairs: u64) -> u64 {
         let is_improbable = !self.has_neighbours && pairs.max(1).saturating_mul(1_000_000) < 10u64.pow(self.digits_max);
         let has_ids = self.lead >= LEAD_MIN || is_improbable;
         let has_words = self.distinct_words >= DISTINCT_WORDS_MIN && 2 * self.words.count >= self.any_words.count;

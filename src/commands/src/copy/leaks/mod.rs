@@ -1,8 +1,8 @@
 //! Checks that the values which `--mask` replaced are not readable elsewhere in the copy.
 //!
 //! `originals` remembers them during the copy, by their `kind`. A value may be readable before it is first masked, so
-//! the finished files are read again: `scan` walks their fields, `search` finds the values, `evidence` rules out chance,
-//! and `report` words the result.
+//! the finished files are read again: on all cores, `scan` walks their fields and `search` finds the values. `evidence`
+//! rules out chance, and `report` words the result.
 //!
 //! Invariants
 //! - Only hashes of the values are kept, and only in memory.
@@ -25,28 +25,38 @@ pub(super) use originals::{Masked, Originals};
 pub(super) use report::Problem;
 
 use super::catalog::{Version, VersionKey};
+use super::directory::Directory;
 use super::error::{CopyError, Result};
 use super::groups::Groups;
+use super::pool;
 use super::progress::note;
+use super::schemas::Resolved;
+use super::withheld::Content;
+use evidence::{Finding, TopicEvidence};
 use report::{Leak, Report};
-use scan::{Scan, is_certain};
-use std::fs::File;
-use std::io::{self, BufRead, BufReader};
-use std::path::Path;
+use scan::is_certain;
+use std::io::{self, BufRead, BufReader, Read};
 
-/// Signals are handled after this many bytes.
-const STEP_BYTES: usize = 256 << 10;
+/// The size of one job of the pool, before it is extended to the end of a line.
+const BLOCK_BYTES: u64 = 128 << 10;
+/// How much is in memory at once. Signals are handled in between.
+const STEP_BYTES: usize = 4 << 20;
+
+pub(super) struct TopicFiles {
+    pub topic: String,
+    pub files: Vec<String>,
+    pub schemas: Resolved,
+}
 
 /// A copy that is complete except for `seed.yaml`.
 pub(super) struct Contents<'a> {
-    pub root: &'a Path,
-    /// Each topic's name and files.
-    pub topics: &'a [(String, Vec<String>)],
+    pub dir: &'a Directory,
+    pub topics: &'a [TopicFiles],
     pub groups: &'a Groups,
     pub versions: &'a [(&'a VersionKey, &'a Version)],
 }
 
-/// Returns the lines to print, and what the last line must warn about. `allowed` are the values of `--allow-readable`.
+/// Returns the lines to print, and why the copy must fail. `allowed` are the values of `--allow-readable`.
 pub(super) async fn check(
     originals: &Originals,
     contents: Contents<'_>,
@@ -55,13 +65,10 @@ pub(super) async fn check(
     let mut report = Report::new(allowed);
     if !originals.is_empty() {
         note("Searching the copy for the masked values.");
-        for (topic, files) in contents.topics {
-            let mut scan = Scan::new(originals);
-            for path in files.iter().map(|file| contents.root.join(file)) {
-                read(&path, &mut scan).await.map_err(|cause| CopyError::Check { path, cause })?;
+        for topic in contents.topics {
+            for finding in search_topic(originals, contents.dir, topic).await? {
+                report.add(Leak::in_records(&topic.topic, &finding));
             }
-            report.unparsed += scan.unparsed;
-            scan.finish().for_each(|finding| report.add(Leak::in_records(topic, &finding)));
         }
         let reveals = |text: &str| is_certain(originals, |search| search.value(text));
         let groups = contents.groups.iter();
@@ -74,17 +81,32 @@ pub(super) async fn check(
     Ok((report.lines(originals), problem))
 }
 
-async fn read(path: &Path, scan: &mut Scan<'_>) -> io::Result<()> {
-    let mut reader = BufReader::with_capacity(STEP_BYTES, File::open(path)?);
-    let (mut line, mut bytes) = (String::new(), STEP_BYTES);
-    while reader.read_line(&mut line)? > 0 {
-        scan.line(&line);
-        bytes += line.len();
-        line.clear();
-        if bytes >= STEP_BYTES {
-            bytes = 0;
+async fn search_topic(originals: &Originals, dir: &Directory, topic: &TopicFiles) -> Result<Vec<Finding>> {
+    let (mut evidence, mut threads) = (TopicEvidence::default(), vec![(); pool::threads()]);
+    for file in &topic.files {
+        let failed = |cause| CopyError::Check { path: dir.root().join(file), cause };
+        let mut reader = BufReader::new(dir.content(file));
+        while !reader.fill_buf().map_err(failed)?.is_empty() {
+            let scan = |_: &mut (), block: Vec<u8>| scan::lines(originals, &topic.schemas, &block);
+            pool::map(&mut threads, read_blocks(&mut reader).map_err(failed)?, scan, |clues| {
+                evidence.add(clues.map_err(failed)?);
+                Ok(())
+            })?;
             tokio::task::yield_now().await;
         }
     }
-    Ok(())
+    Ok(evidence.findings(originals))
+}
+
+/// Each block consists of complete lines.
+fn read_blocks(reader: &mut BufReader<Content>) -> io::Result<Vec<Vec<u8>>> {
+    let (mut blocks, mut bytes) = (Vec::new(), 0);
+    while bytes < STEP_BYTES && !reader.fill_buf()?.is_empty() {
+        let mut block = Vec::with_capacity(BLOCK_BYTES as usize + reader.capacity());
+        reader.by_ref().take(BLOCK_BYTES).read_to_end(&mut block)?;
+        reader.read_until(b'\n', &mut block)?;
+        bytes += block.len();
+        blocks.push(block);
+    }
+    Ok(blocks)
 }

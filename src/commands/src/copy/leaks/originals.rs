@@ -5,6 +5,7 @@
 
 use super::kind::{Hint, Kind, WORD_BYTES_MIN, is_identifier};
 use std::collections::{BTreeMap, HashMap};
+use std::iter::successors;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// These take 26 MiB, and 39 MiB while the table is resized. The two filters take 4 MiB each.
@@ -17,8 +18,6 @@ const SOURCES_MAX: usize = 200;
 pub(crate) const COMPARED_BYTES_MAX: usize = 256;
 /// A field that repeats so few values is like an enum. There are about 250 countries.
 const CATEGORIES_MAX: u64 = 300;
-/// A value that occurs less often does not count as a constant.
-const CONSTANT_COUNT_MIN: u16 = 10;
 
 /// A value that was masked. Numbers and UUIDs are given as text.
 #[derive(Clone, Copy)]
@@ -96,7 +95,7 @@ impl Originals {
         let index = self.source_index(masked.mask, masked.field);
         let (text, replacement) = (trimmed(masked.original), trimmed(masked.replacement));
         let lower = text.to_lowercase();
-        if is_identifier(&lower.replace(' ', "_")) {
+        if !lower.trim_start_matches('@').contains('@') && is_identifier(&lower.replace(' ', "_")) {
             let (block, bits) = name_bits(&lower);
             self.names[block] |= bits;
         }
@@ -175,14 +174,6 @@ impl Originals {
         (!is_common).then_some((kind, u64::from_be_bytes(key)))
     }
 
-    /// Whether the value with this hash fills most of its masked field, as a tenant's id does.
-    pub(super) fn is_constant(&self, hash: u64) -> bool {
-        self.entries.get(&hash.to_be_bytes()).is_some_and(|entry| {
-            let is_most = 2 * u64::from(entry.count) > self.sources[usize::from(entry.source)].values;
-            entry.count == u16::MAX || (entry.count >= CONSTANT_COUNT_MIN && is_most)
-        })
-    }
-
     /// Tries eight ids that differ from `id` in one of the last two digits, and returns the hashes of the masked ones.
     pub(super) fn neighbours(&self, id: &[u8]) -> impl Iterator<Item = u64> {
         let mut other = id.to_vec();
@@ -195,10 +186,13 @@ impl Originals {
     }
 
     /// Returns the lengths that a masked value at the start of `text` can have.
+    #[inline]
     pub(super) fn lengths(&self, text: &[u8]) -> impl Iterator<Item = usize> + use<> {
         let bits = head(text).map_or(0, |head| self.heads[head]);
         let end = if bits == 0 { 0 } else { self.longest.min(text.len()) + 1 };
-        (WORD_BYTES_MIN..end).filter(move |length| bits >> (length % 32) & 1 == 1)
+        // The distance from each length to the next one whose bit is set.
+        let from = move |length: usize| length + bits.rotate_right(length as u32 % 32).trailing_zeros() as usize;
+        successors(Some(from(WORD_BYTES_MIN)), move |length| Some(from(length + 1))).take_while(move |it| *it < end)
     }
 
     pub(super) fn may_print(&self, name: &str) -> bool {

@@ -1,13 +1,17 @@
 //! Words the result of the check, and applies `--allow-readable`. Pure.
 
+use super::evidence::Finding;
 use super::originals::Originals;
-use super::scan::{Field, Finding, HIDDEN, Part};
+use super::scan::{Field, HIDDEN, Part};
 use crate::doctor::text::{option, quoted};
 use crate::words::{counted, some_of};
 use std::fmt;
 
 /// This applies separately to the allowed leaks and the others.
 const LISTED_MAX: usize = 50;
+const ALL: &str = "@all";
+/// Accepts a search that covers only a sample of the masked values.
+const PARTIAL: &str = "@partial";
 
 /// Why a copy may not be safe to share.
 #[derive(Debug, PartialEq)]
@@ -22,7 +26,10 @@ impl fmt::Display for Problem {
             Problem::Readable { places } => {
                 write!(f, "Masked values are still readable in {}, as listed above", counted(places, "place"))
             }
-            Problem::Partial => f.write_str("The search for masked values was partial"),
+            Problem::Partial => write!(
+                f,
+                "The search for masked values was partial. Copy fewer records, or accept that with --allow-readable {PARTIAL}"
+            ),
         }
     }
 }
@@ -32,12 +39,11 @@ pub(crate) struct Leak {
     name: String,
     place: String,
     advice: String,
-    is_constant: bool,
 }
 
 impl Leak {
     pub(crate) fn in_records(topic: &str, finding: &Finding) -> Leak {
-        let Finding { field: Field { part, path }, records, is_constant } = finding;
+        let Finding { field: Field { part, path }, records } = finding;
         let dotted = path.join(".");
         let (name, place) = match (part, path.is_empty()) {
             (Part::Key, true) => ("@key".to_owned(), "the key".to_owned()),
@@ -61,7 +67,6 @@ impl Leak {
                 Some(mask) => format!("Add --mask-in {} {}", quoted(topic), quoted(&mask)),
                 None => "Leave the topic out".to_owned(),
             },
-            is_constant: *is_constant,
         }
     }
 
@@ -70,7 +75,6 @@ impl Leak {
             name: "@groups".to_owned(),
             place: format!("the name or offset metadata of {}", counted(count, "group")),
             advice: "Omit --group".to_owned(),
-            is_constant: false,
         })
     }
 
@@ -79,36 +83,29 @@ impl Leak {
             name: "@schemas".to_owned(),
             place: format!("{} (id {})", counted(ids.len(), "schema version"), some_of(ids)),
             advice: "Leave their topics out".to_owned(),
-            is_constant: false,
         })
     }
 
     fn is_allowed_by(&self, given: &str) -> bool {
         let in_topic = |(topic, field)| given == field || given.strip_suffix(":@all") == Some(topic);
-        given == "@all" || given == self.name || self.name.split_once(':').is_some_and(in_topic)
+        given == ALL || given == self.name || self.name.split_once(':').is_some_and(in_topic)
     }
 }
 
 pub(crate) struct Report<'a> {
     allowed: &'a [String],
     lines: Vec<String>,
-    /// The places that repeat only constants. Most are harmless, so they share one line.
-    constants: Vec<String>,
     accepted: usize,
     rejected: usize,
-    pub unparsed: u64,
 }
 
 impl<'a> Report<'a> {
     pub(crate) fn new(allowed: &'a [String]) -> Report<'a> {
-        Report { allowed, lines: Vec::new(), constants: Vec::new(), accepted: 0, rejected: 0, unparsed: 0 }
+        Report { allowed, lines: Vec::new(), accepted: 0, rejected: 0 }
     }
 
     pub(crate) fn add(&mut self, leak: Leak) {
         let is_allowed = self.allowed.iter().any(|it| leak.is_allowed_by(it));
-        if leak.is_constant && !is_allowed && self.constants.len() < LISTED_MAX {
-            return self.constants.push(leak.name);
-        }
         let (count, ending) = if is_allowed {
             (&mut self.accepted, "--allow-readable accepts this".to_owned())
         } else {
@@ -124,35 +121,25 @@ impl<'a> Report<'a> {
     }
 
     pub(crate) fn problem(&self, originals: &Originals) -> Option<Problem> {
-        match self.rejected + self.constants.len() {
-            0 => (originals.one_in() > 1 || self.unparsed > 0).then_some(Problem::Partial),
+        let allows_partial = self.allowed.iter().any(|it| it == PARTIAL || it == ALL);
+        match self.rejected {
+            0 => (originals.one_in() > 1 && !allows_partial).then_some(Problem::Partial),
             places => Some(Problem::Readable { places }),
         }
     }
 
     pub(crate) fn lines(self, originals: &Originals) -> Vec<String> {
-        let Report { mut lines, constants, accepted, rejected, unparsed, .. } = self;
+        let Report { mut lines, accepted, rejected, .. } = self;
         let unlisted = accepted + rejected - lines.len();
-        if !constants.is_empty() {
-            lines.push(format!(
-                "Values that most masked records share are still readable in {}. If they are harmless, as a release \
-                 name is, accept each place with --allow-readable. Otherwise mask it.",
-                constants.join(", ")
-            ));
-        }
         if unlisted > 0 {
             lines.push(format!("They are also readable in {}.", counted(unlisted, "more place")));
         }
         if originals.one_in() > 1 {
             lines.push(format!(
                 "The search was partial: only 1 in {} of the masked values fit into its memory, so it can miss a leak \
-                 of a few values, and its counts are too low. Copy fewer records for a complete search.",
+                 of a few values, and its counts are too low.",
                 originals.one_in()
             ));
-        }
-        if unparsed > 0 {
-            let records = counted(unparsed, "record");
-            lines.push(format!("The search was partial: it skipped the binary data of {records} with unusual JSON."));
         }
         let unchecked = Vec::from_iter(originals.unchecked().iter().map(|(mask, it)| format!("{it}% of {mask}")));
         if !unchecked.is_empty() {

@@ -1,17 +1,22 @@
-//! Walks the records of one topic, and collects the evidence for each field. Pure.
+//! Walks some records of one topic, and collects the clues in each field. Pure.
 
-use super::evidence::{Clue, Evidence};
+use super::super::mask::rewrite_encoded;
+use super::super::record;
+use super::super::schemas::Resolved;
+use super::evidence::Clue;
 use super::originals::Originals;
 use super::search::Search;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use ottla_record::schema_id::Side;
 use ottla_schema::json;
 use ottla_schema::rewrite::{Rewriter, Unreadable};
-use serde_json::Value;
+use serde::Deserialize;
 use std::collections::BTreeMap;
+use std::io;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// Further fields, and those with a longer path, count as their key, value or headers as a whole.
-const FIELDS_MAX: usize = 2_000;
+/// A field with a longer path counts as its key, value or headers as a whole.
 const PATH_BYTES_MAX: usize = 500;
 /// Deeper JSON inside strings is searched as text.
 const EMBEDDED_MAX: usize = 4;
@@ -33,105 +38,101 @@ pub(super) struct Field {
     pub path: Vec<String>,
 }
 
-/// A field with a leak.
-#[derive(Debug, PartialEq)]
-pub(super) struct Finding {
-    pub field: Field,
+/// What the search has seen in consecutive records.
+#[derive(Default)]
+pub(super) struct Clues {
     pub records: u64,
-    /// Whether the field repeats only values that most masked records have.
-    pub is_constant: bool,
+    pub fields: Vec<Field>,
+    /// Each clue, after the position of its field in `fields` and the number of its record, which counts from 1.
+    pub found: Vec<(usize, u64, Clue)>,
 }
 
-pub(crate) struct Scan<'a> {
+/// A line of a records file. A header has the same form, with its name as the key.
+#[derive(Deserialize)]
+struct Line {
+    key: Option<String>,
+    key_base64: Option<String>,
+    value: Option<String>,
+    value_base64: Option<String>,
+    #[serde(default)]
+    headers: Vec<Line>,
+}
+
+impl Line {
+    fn take_payloads(&mut self) -> io::Result<[Option<Vec<u8>>; 2]> {
+        let bytes = |text: Option<String>, base64: Option<String>| match base64 {
+            Some(base64) => STANDARD.decode(base64).map(Some).map_err(|_| unexpected()),
+            None => Ok(text.map(String::into_bytes)),
+        };
+        Ok([bytes(self.key.take(), self.key_base64.take())?, bytes(self.value.take(), self.value_base64.take())?])
+    }
+}
+
+/// A parser's own message could quote the record.
+fn unexpected() -> io::Error {
+    io::Error::other("a line differs from what was written")
+}
+
+/// Searches complete lines of a records file. `schemas` are those of its topic.
+pub(super) fn lines(originals: &Originals, schemas: &Resolved, text: &[u8]) -> io::Result<Clues> {
+    let (clues, indexes, names, starts) = Default::default();
+    let part = Part::Value;
+    let mut scan = Scan { originals, clues, indexes, part, names, starts, embedded: 0, has_skipped: false };
+    for line in str::from_utf8(text).map_err(|_| unexpected())?.lines() {
+        scan.record(schemas, serde_json::from_str(line).map_err(|_| unexpected())?)?;
+    }
+    Ok(scan.clues)
+}
+
+struct Scan<'a> {
     originals: &'a Originals,
-    fields: BTreeMap<Field, Evidence>,
-    records: u64,
-    /// The number of records that could only be searched as text.
-    pub unparsed: u64,
+    clues: Clues,
+    /// For the hash of each path with clues, the position of its field in `clues`.
+    indexes: BTreeMap<u64, usize>,
     part: Part,
     /// The names of the current path, and where each begins.
     names: String,
     starts: Vec<usize>,
     embedded: usize,
-    part_has_leak: bool,
+    /// Whether the schema has left bytes of the current key or value unexplained.
+    has_skipped: bool,
 }
 
-impl<'a> Scan<'a> {
-    pub(crate) fn new(originals: &'a Originals) -> Scan<'a> {
-        Scan {
-            originals,
-            fields: BTreeMap::new(),
-            records: 0,
-            unparsed: 0,
-            part: Part::Value,
-            names: String::new(),
-            starts: Vec::new(),
-            embedded: 0,
-            part_has_leak: false,
+impl Scan<'_> {
+    fn record(&mut self, schemas: &Resolved, mut line: Line) -> io::Result<()> {
+        self.clues.records += 1;
+        let owned = line.headers.iter_mut().map(Line::take_payloads).collect::<io::Result<Vec<_>>>()?;
+        let headers = owned.iter().map(|[name, value]| (name.as_deref().unwrap_or_default(), value.as_deref()));
+        let headers = Vec::from_iter(headers);
+        let payloads = line.take_payloads()?;
+        for (side, part) in [(Side::Key, Part::Key), (Side::Value, Part::Value)] {
+            let Some(bytes) = &payloads[side as usize] else { continue };
+            (self.part, self.has_skipped) = (part, false);
+            let encoding = record::part(side, bytes, &headers, schemas).encoding;
+            let is_decoded = encoding.is_some_and(|it| rewrite_encoded(bytes, it, self).is_ok());
+            // A walk that fails does not leave its fields.
+            self.names.clear();
+            self.starts.clear();
+            // A key from `LongSerializer` can fit a schema by chance.
+            if !is_decoded || self.has_skipped || bytes.len() == size_of::<i64>() {
+                self.any_bytes(bytes);
+            }
         }
-    }
-
-    /// Searches one line of a records file.
-    pub(crate) fn line(&mut self, line: &str) {
-        self.records += 1;
-        let Ok(record) = serde_json::from_str::<Value>(line) else {
-            // A decoded record can exceed the parser's limits, as 1e999 does.
-            self.unparsed += 1;
-            self.part = Part::Value;
-            return self.search(|search| search.text(line));
-        };
-        self.part = Part::Key;
-        self.payload(&record["key"], &record["key_base64"], &record["key_decoded"]);
-        self.part = Part::Value;
-        self.payload(&record["value"], &record["value_base64"], &record["value_decoded"]);
         self.part = Part::Header;
-        for header in record["headers"].as_array().into_iter().flatten() {
-            self.enter(&[header["key"].as_str().unwrap_or_default()]);
-            self.payload(&header["value"], &header["value_base64"], &Value::Null);
+        for (name, value) in headers {
+            self.enter(&[&String::from_utf8_lossy(name)]);
+            self.any_bytes(value.unwrap_or_default());
             self.leave();
         }
+        Ok(())
     }
 
-    pub(crate) fn finish(self) -> impl Iterator<Item = Finding> + use<> {
-        let pairs = self.originals.ids.saturating_mul(self.records);
-        let finding = move |(field, it): (Field, Evidence)| Finding {
-            field,
-            records: it.leaks(pairs),
-            is_constant: it.is_constant(),
-        };
-        self.fields.into_iter().map(finding).filter(|it| it.records > 0)
-    }
-
-    fn payload(&mut self, text: &Value, base64: &Value, decoded: &Value) {
-        let binary = base64.as_str().and_then(|it| STANDARD.decode(it).ok());
-        let Some(bytes) = text.as_str().map(str::as_bytes).or(binary.as_deref()) else { return };
-        self.part_has_leak = false;
-        if decoded.is_null() {
-            return match text.as_str() {
-                Some(text) => self.text(text),
-                None => self.search(|search| search.binary(bytes)),
-            };
-        }
-        self.decoded(decoded);
-        // Decoding drops the Protobuf fields that are not in the schema.
-        if !self.part_has_leak && is_certain(self.originals, |search| search.binary(bytes)) {
-            self.search(|search| (search.found)(Clue::Certain));
-        }
-    }
-
-    fn decoded(&mut self, value: &Value) {
-        match value {
-            Value::Null | Value::Bool(_) => {}
-            Value::Number(number) => _ = self.number(&number.to_string()),
-            Value::String(text) => self.text(text),
-            Value::Array(items) => items.iter().for_each(|item| self.decoded(item)),
-            Value::Object(fields) => {
-                for (name, value) in fields {
-                    self.enter(&[name]);
-                    self.decoded(value);
-                    self.leave();
-                }
-            }
+    fn any_bytes(&mut self, bytes: &[u8]) {
+        let is_control = |byte: u8| byte < b' ' && !matches!(byte, b'\t' | b'\n' | b'\r') || byte == 127;
+        // Without an early exit, the compiler checks many bytes at once.
+        match str::from_utf8(bytes).ok().filter(|_| !bytes.iter().fold(false, |has, byte| has | is_control(*byte))) {
+            Some(text) => self.text(text),
+            None => self.search(|search| search.binary(bytes)),
         }
     }
 
@@ -139,7 +140,6 @@ impl<'a> Scan<'a> {
         if self.embedded <= EMBEDDED_MAX && text.trim_ascii_start().starts_with(['{', '[', '"']) {
             let (depth, bytes) = (self.starts.len(), self.names.len());
             self.embedded += 1;
-            // Unlike `Value`, this visits repeated names, and keeps all digits of a number.
             let is_json = json::rewrite_connect(text.as_bytes(), self).is_ok();
             self.embedded -= 1;
             if is_json {
@@ -151,35 +151,32 @@ impl<'a> Scan<'a> {
         self.search(|search| search.value(text));
     }
 
-    /// Adds what `run` finds to the evidence of the current field.
+    /// Adds what `run` finds to the clues of the current field.
     fn search(&mut self, run: impl FnOnce(&mut Search<'_>)) {
         let (originals, mut current) = (self.originals, None);
         let found = &mut |clue| {
-            self.part_has_leak |= clue == Clue::Certain;
-            let (_, evidence) = current.get_or_insert_with(|| {
-                let field = self.field();
-                self.fields.remove_entry(&field).unwrap_or((field, Evidence::default()))
-            });
-            evidence.add(clue, self.records);
+            let field = *current.get_or_insert_with(|| self.field_index());
+            self.clues.found.push((field, self.clues.records, clue));
         };
         run(&mut Search { originals, found });
-        self.fields.extend(current);
     }
 
-    fn field(&self) -> Field {
-        let whole = Field { part: self.part, path: Vec::new() };
-        if self.names.len() + self.starts.len() > PATH_BYTES_MAX {
-            return whole;
-        }
-        let ends = self.starts.iter().skip(1).copied().chain([self.names.len()]);
-        let names = self.starts.iter().zip(ends).map(|(start, end)| shown(self.originals, &self.names[*start..end]));
-        let field = Field { part: self.part, path: names.map(str::to_owned).collect() };
-        if self.fields.len() < FIELDS_MAX || self.fields.contains_key(&field) { field } else { whole }
+    fn field_index(&mut self) -> usize {
+        let is_short = self.names.len() + self.starts.len() <= PATH_BYTES_MAX;
+        let starts = if is_short { &self.starts[..] } else { &[] };
+        let ends = starts.iter().skip(1).copied().chain([self.names.len()]);
+        let path = starts.iter().zip(ends).map(|(start, end)| &self.names[*start..end]);
+        let hash = path.clone().fold(self.part as u64, |hash, name| xxh3_64_with_seed(name.as_bytes(), hash));
+        *self.indexes.entry(hash).or_insert_with(|| {
+            let path = path.map(|name| shown(self.originals, name).to_owned()).collect();
+            self.clues.fields.push(Field { part: self.part, path });
+            self.clues.fields.len() - 1
+        })
     }
 }
 
 /// Returns `name`, unless it may be or contain a masked value.
-pub(super) fn shown<'a>(originals: &Originals, name: &'a str) -> &'a str {
+fn shown<'a>(originals: &Originals, name: &'a str) -> &'a str {
     if originals.may_print(name) && !is_certain(originals, |search| search.text(name)) { name } else { HIDDEN }
 }
 
@@ -190,10 +187,9 @@ pub(crate) fn is_certain(originals: &Originals, run: impl FnOnce(&mut Search<'_>
     is_found
 }
 
-/// Only reads: the rewritten JSON is discarded.
 impl Rewriter for Scan<'_> {
     fn enter(&mut self, names: &[&str]) {
-        let name = names.first().copied().unwrap_or_default();
+        let name = names.last().copied().unwrap_or_default();
         self.starts.push(self.names.len());
         self.names += name;
         self.search(|search| search.text(name));
@@ -201,6 +197,18 @@ impl Rewriter for Scan<'_> {
 
     fn leave(&mut self) {
         self.names.truncate(self.starts.pop().unwrap_or(0));
+    }
+
+    fn only_reads(&self) -> bool {
+        true
+    }
+
+    fn is_exhaustive(&self) -> bool {
+        true
+    }
+
+    fn removed(&mut self) {
+        self.has_skipped = true;
     }
 
     fn is_selected(&self) -> bool {
@@ -212,12 +220,20 @@ impl Rewriter for Scan<'_> {
     }
 
     fn string(&mut self, value: &[u8]) -> Result<Option<Vec<u8>>, Unreadable> {
-        self.text(str::from_utf8(value).map_err(|_| Unreadable::Malformed)?);
+        match str::from_utf8(value) {
+            Ok(text) => self.text(text),
+            Err(_) => self.search(|search| search.binary(value)),
+        }
+        Ok(None)
+    }
+
+    /// `enter` searches it.
+    fn map_key(&mut self, _: &[u8]) -> Result<Option<Vec<u8>>, Unreadable> {
         Ok(None)
     }
 
     fn bytes(&mut self, value: &[u8]) -> Result<Option<Vec<u8>>, Unreadable> {
-        self.search(|search| search.binary(value));
+        self.any_bytes(value);
         Ok(None)
     }
 
@@ -229,6 +245,10 @@ impl Rewriter for Scan<'_> {
     fn number(&mut self, value: &str) -> String {
         self.search(|search| search.text(value));
         value.to_owned()
+    }
+
+    fn converted(&mut self, value: &str) {
+        self.search(|search| search.text(value));
     }
 
     fn kept(&mut self, value: &str) {

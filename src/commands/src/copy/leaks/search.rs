@@ -35,11 +35,11 @@ impl Search<'_> {
             return;
         }
         // What looks like an escape may be none, as in `LIKE '%ada@example.com'`, so both readings are searched.
-        self.between_boundaries(text.to_lowercase().as_bytes());
+        self.in_lower_case(text);
         if text.bytes().any(|byte| matches!(byte, b'\\' | b'%' | b'\'' | b'+')) {
             let plain = unescaped(text.as_bytes());
             if plain != text.as_bytes() {
-                self.between_boundaries(String::from_utf8_lossy(&plain).to_lowercase().as_bytes());
+                self.in_lower_case(&String::from_utf8_lossy(&plain));
             }
         }
     }
@@ -73,17 +73,21 @@ impl Search<'_> {
         // Avro doubles a length, and MessagePack adds a tag to it.
         for length in [prefix, if prefix < 0x80 { prefix / 2 } else { prefix % 32 }] {
             let found = rest.get(..length.into()).and_then(|text| self.originals.get(text.to_lowercase().as_bytes()));
-            if let Some((Kind::Unique | Kind::Phrase, hash)) = found {
-                self.certain(hash);
+            if let Some((Kind::Unique | Kind::Phrase, _)) = found {
+                (self.found)(Clue::Certain);
             }
         }
     }
 
-    fn certain(&mut self, hash: u64) {
-        if self.originals.is_constant(hash) {
-            (self.found)(Clue::Constant);
+    /// Most texts are short and ASCII, and need no allocation.
+    fn in_lower_case(&mut self, text: &str) {
+        match [0u8; 64].get_mut(..text.len()).filter(|_| text.is_ascii()) {
+            Some(lower) => {
+                lower.iter_mut().zip(text.bytes()).for_each(|(to, byte)| *to = byte.to_ascii_lowercase());
+                self.between_boundaries(lower);
+            }
+            None => self.between_boundaries(text.to_lowercase().as_bytes()),
         }
-        (self.found)(Clue::Certain);
     }
 
     /// A match may not begin or end inside a word: `ann@example.com` is not in `joann@example.com`.
@@ -98,7 +102,7 @@ impl Search<'_> {
                     let is_alone =
                         matches!((text[..start].last(), text.get(end)), (None, None) | (Some(b'\''), Some(b'\'')));
                     match self.originals.get(&text[start..end]) {
-                        Some((Kind::Unique | Kind::Phrase, hash)) => self.certain(hash),
+                        Some((Kind::Unique | Kind::Phrase, _)) => (self.found)(Clue::Certain),
                         Some((Kind::Word, hash)) if is_alone => (self.found)(Clue::Word(hash)),
                         Some((Kind::Id, hash)) => (self.found)(Clue::Id { hash, digits: length as u32 }),
                         _ => {}

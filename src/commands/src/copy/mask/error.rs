@@ -64,7 +64,9 @@ impl MaskError {
             MaskError::Unreadable { why: Unreadable::NotJson(_), has_schema: false, .. } => format!("{registry}{skip}"),
             MaskError::Unsupported(..) => format!("Leave {topic} out, or copy other records of it"),
             MaskError::KeysMerge => {
-                format!("Add --keep for the field in which they differ, or --keep @key, or leave {topic} out")
+                format!(
+                    "Add --keep @key.FIELD for the field in which they differ, or --keep @key, or leave {topic} out"
+                )
             }
             MaskError::BreaksSchema { .. } => {
                 format!("Check the field for a constraint such as enum, pattern, maxLength or maximum. {skip}")

@@ -39,6 +39,7 @@ impl Findings {
 
     /// Returns the first key or header that equals or contains a masked value.
     pub(crate) fn revealing(&self) -> Option<&Place> {
+        self.clear.first()?;
         let long = self.originals.iter().filter(|value| value.len() >= CONTAINED_BYTES_MIN);
         let mut sought: Vec<&[u8]> = long.map(|value| &value[..value.len().min(COMPARED_BYTES_MAX)]).collect();
         // If no entry begins with another one, a text can only begin with the last entry that does not sort after it.

@@ -13,7 +13,7 @@
 //!   with dots counts as a path. Arrays, unions, and Protobuf's wrappers, `Struct` and `Any` add nothing to a path.
 //! - JSON inside a string or bytes field is searched too, up to 4 such levels.
 //! - In a selected record, array or map, every value is masked. So are the keys of an Avro or Protobuf map, and those
-//!   names in a JSON object or a `Struct` that look like data.
+//!   names in a JSON object or a `Struct` that `names` does not take for fields.
 //! - In Kafka Connect's JSON, the embedded schema keeps its structure, and each value stays within its declared type.
 //! - `@key` selects the whole key, and `@header.NAME` a header. With only these, values are not decoded.
 //!
@@ -52,6 +52,7 @@
 mod all;
 mod error;
 mod findings;
+mod names;
 mod numbers;
 mod pseudonyms;
 mod report;
@@ -63,6 +64,8 @@ mod times;
 mod typed_tests;
 mod visitor;
 
+use std::sync::Arc;
+
 use ottla_record::schema_id::Side;
 use ottla_schema::rewrite::{Rewriter, Unreadable};
 use ottla_schema::{Invalid, avro, json, protobuf};
@@ -71,6 +74,8 @@ pub(crate) use self::all::MaskAll;
 pub(crate) use self::error::MaskError;
 use self::error::Place;
 use self::findings::Findings;
+use self::names::Naming;
+pub(crate) use self::names::{Census, Names};
 use self::pseudonyms::Pseudonyms;
 pub(crate) use self::report::{Report, Tally};
 use self::selection::{Field, equals_ignoring_case};
@@ -81,6 +86,9 @@ const SECRET_BYTES_MIN: usize = 16;
 pub(crate) const KEY: &str = "@key";
 const VALUE: &str = "@value";
 const HEADER: &str = "@header.";
+
+/// A header's name and value.
+pub(crate) type Header<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// The schema that a key or value was written with.
 #[derive(Clone, Copy)]
@@ -141,6 +149,7 @@ pub(crate) struct Replaced {
 /// Masks the records of one topic.
 pub(crate) struct Masker {
     pseudonyms: Pseudonyms,
+    pub names: Arc<Names>,
     fields: Vec<Field>,
     masks_key: bool,
     /// The masks that select a header.
@@ -154,6 +163,27 @@ impl Masker {
         if secret.len() < SECRET_BYTES_MIN {
             return Err(MaskError::ShortSecret { bytes: secret.len(), min: SECRET_BYTES_MIN });
         }
+        Masker::with(options, Pseudonyms::new(secret))
+    }
+
+    /// Returns a masker for another topic, which shares the secret and what was derived from it.
+    pub(crate) fn with_masks(&self, options: &[impl AsRef<str>]) -> Result<Masker, MaskError> {
+        Masker::with(options, self.pseudonyms.clone())
+    }
+
+    /// Returns a masker with an empty tally, for some records of the same topic on another thread.
+    pub(crate) fn fork(&self) -> Masker {
+        Masker {
+            pseudonyms: self.pseudonyms.clone(),
+            names: self.names.clone(),
+            fields: self.fields.clone(),
+            masks_key: self.masks_key,
+            headers: self.headers.clone(),
+            tally: Tally::default(),
+        }
+    }
+
+    fn with(options: &[impl AsRef<str>], pseudonyms: Pseudonyms) -> Result<Masker, MaskError> {
         let mut fields = Vec::new();
         let mut headers = Vec::new();
         let mut tally = Tally::default();
@@ -169,7 +199,7 @@ impl Masker {
                 _ => fields.push(Field::parse(option).ok_or_else(|| MaskError::InvalidOption(option.to_owned()))?),
             }
         }
-        Ok(Masker { pseudonyms: Pseudonyms::new(secret), fields, masks_key, headers, tally })
+        Ok(Masker { pseudonyms, names: Arc::default(), fields, masks_key, headers, tally })
     }
 
     /// Whether a key may have fields to mask, and is not masked as a whole.
@@ -182,7 +212,7 @@ impl Masker {
         &mut self,
         key: Option<Part<'_>>,
         value: Option<Part<'_>>,
-        headers: &[(&[u8], Option<&[u8]>)],
+        headers: &[Header<'_>],
     ) -> Result<Masked, MaskError> {
         let mut findings = Findings::default();
         let value = match value {
@@ -238,7 +268,12 @@ impl Masker {
         findings: &mut Findings,
     ) -> Result<Vec<u8>, MaskError> {
         let unreadable = |why| MaskError::Unreadable { place: place.clone(), why, has_schema: part.encoding.is_some() };
-        let mut visitor = Visitor::new(&self.pseudonyms, &self.fields, whole);
+        let vocabulary = match part.encoding {
+            Some(Encoding { schema: Schema::Json(schema), .. }) => Some(schema.vocabulary()),
+            _ => None,
+        };
+        let naming = Naming { names: &self.names, masks: &self.fields, vocabulary };
+        let mut visitor = Visitor::new(&self.pseudonyms, naming, whole);
         let masked = rewrite(part, &place, &mut visitor).map_err(unreadable)?;
         if json_schema_violation(part, &masked).is_some() {
             let options = visitor.selection.matched.into_iter().map(str::to_owned).collect();
@@ -258,6 +293,7 @@ impl Masker {
             self.tally.add_spelling(mask, path);
         }
         self.tally.narrowed += visitor.narrowed;
+        self.tally.has_masked_names |= visitor.has_masked_names;
         Ok(masked)
     }
 }
@@ -277,7 +313,11 @@ fn rewrite(part: Part<'_>, place: &Place, visitor: &mut Visitor<'_>) -> Result<V
     rewrite_encoded(part.bytes, encoding, visitor)
 }
 
-fn rewrite_encoded(bytes: &[u8], encoding: Encoding<'_>, visitor: &mut dyn Rewriter) -> Result<Vec<u8>, Unreadable> {
+pub(crate) fn rewrite_encoded(
+    bytes: &[u8],
+    encoding: Encoding<'_>,
+    visitor: &mut dyn Rewriter,
+) -> Result<Vec<u8>, Unreadable> {
     let Encoding { schema, prefix_bytes, header_indexes } = encoding;
     let (prefix, payload) = bytes.split_at_checked(prefix_bytes).ok_or(Unreadable::Malformed)?;
     let payload = match schema {
@@ -285,7 +325,7 @@ fn rewrite_encoded(bytes: &[u8], encoding: Encoding<'_>, visitor: &mut dyn Rewri
         Schema::Protobuf(schema) => schema.rewrite(header_indexes, payload, visitor)?,
         Schema::Json(_) => json::rewrite_connect(payload, visitor)?,
     };
-    Ok([prefix, &payload].concat())
+    Ok(if prefix.is_empty() { payload } else { [prefix, &payload].concat() })
 }
 
 /// Serializers do not validate by default, so a record that was already invalid does not count. The result quotes only

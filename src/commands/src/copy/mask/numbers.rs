@@ -4,8 +4,30 @@
 //! So an integer is permuted among those that have as many digits and fit the same types. The result does not depend on
 //! the field's type, so an `int` still joins a `long`.
 
-/// A keyed hash of the concatenated parts.
-pub(super) type Hash<'a> = &'a dyn Fn(&[&[u8]]) -> u128;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU16, Ordering};
+
+#[derive(Clone, Copy)]
+pub(super) struct Hash<'a> {
+    /// A keyed hash of the concatenated parts.
+    pub of: &'a dyn Fn(&[&[u8]]) -> u128,
+    /// It must be used with no other hash.
+    pub shifts: Option<&'a Shifts>,
+}
+
+/// The results of the round function for each range of up to nine digits. A number takes 20 hashes without them.
+///
+/// A table is filled as it is used, by all threads. Its entries are the shift plus one, or zero. All take under 8 MiB.
+#[derive(Default)]
+pub(super) struct Shifts([OnceLock<(u128, Box<[AtomicU16]>)>; 32]);
+
+impl Shifts {
+    fn table(&self, size: u128, side: u128) -> Option<&[AtomicU16]> {
+        let entries = usize::from(u16::try_from(side).ok()?) * usize::from(ROUNDS);
+        let new = || (size, (0..entries).map(|_| AtomicU16::new(0)).collect());
+        self.0.iter().map(|slot| slot.get_or_init(new)).find(|it| it.0 == size).map(|it| &*it.1)
+    }
+}
 
 /// The value bits of the integer types, and of the integers that a double holds exactly.
 const TYPE_BITS: [u32; 5] = [31, 32, 53, 63, 64];
@@ -21,17 +43,19 @@ pub(super) fn decimal(hash: Hash<'_>, text: &str) -> Option<String> {
     if !is_digits(whole) || !places.is_none_or(is_digits) || (whole.len() > 1 && whole.starts_with('0')) {
         return None;
     }
-    let mut masked = sign.to_owned() + &digits(hash, whole, !sign.is_empty());
+    let mut masked = digits(hash, whole, !sign.is_empty());
+    masked.insert_str(0, sign);
     if let Some(places) = places {
         // Trailing zeros are kept, so that 12.5 still equals 12.50. In reverse, the other places form an integer.
         let significant = places.trim_end_matches('0');
-        let tweak = hash(&[b"whole", whole.as_bytes()]).to_be_bytes();
-        let tweaked = |parts: &[&[u8]]| hash(&[b"places", &tweak, &parts.concat()]);
+        let tweak = (hash.of)(&[b"whole", whole.as_bytes()]).to_be_bytes();
+        let tweaked = |parts: &[&[u8]]| (hash.of)(&[b"places", &tweak, &parts.concat()]);
+        let tweaked = Hash { of: &tweaked, shifts: None };
         // Below 1, leading zeros are kept and none is added, because the precision of a decimal depends on them.
         let inner = if whole == "0" { significant.trim_start_matches('0') } else { significant };
-        let mut reversed = digits(&tweaked, &String::from_iter(inner.chars().rev()), false);
+        let mut reversed = digits(tweaked, &String::from_iter(inner.chars().rev()), false);
         while whole == "0" && reversed.ends_with('0') {
-            reversed = digits(&tweaked, &reversed, false);
+            reversed = digits(tweaked, &reversed, false);
         }
         masked.push('.');
         masked += &significant[..significant.len() - inner.len()];
@@ -45,8 +69,8 @@ fn digits(hash: Hash<'_>, digits: &str, is_negative: bool) -> String {
     match digits.parse() {
         Ok(value) if digits.len() <= PERMUTED_DIGITS_MAX => magnitude(hash, value, is_negative).to_string(),
         _ => {
-            let seed = hash(&[b"long", digits.as_bytes()]).to_be_bytes();
-            let digit = |index: u64| char::from(b'1' + (hash(&[b"digit", &seed, &index.to_be_bytes()]) % 9) as u8);
+            let seed = (hash.of)(&[b"long", digits.as_bytes()]).to_be_bytes();
+            let digit = |index: u64| char::from(b'1' + ((hash.of)(&[b"digit", &seed, &index.to_be_bytes()]) % 9) as u8);
             (0..digits.len() as u64).map(digit).collect()
         }
     }
@@ -71,7 +95,8 @@ pub(super) fn magnitude(hash: Hash<'_>, value: u128, is_negative: bool) -> u128 
 /// Maps `0..size` onto itself. Precondition: `value` is in that range.
 pub(super) fn permute(hash: Hash<'_>, value: u128, size: u128) -> u128 {
     // Taking the successor in a secret order ensures that no number is its own pseudonym.
-    let order = Order { hash, size, side: size.isqrt() + 1 };
+    let side = size.isqrt() + 1;
+    let order = Order { hash, size, side, table: hash.shifts.and_then(|it| it.table(size, side)) };
     let rank = order.walk(value, Order::forward);
     order.walk((rank + 1) % size, Order::backward)
 }
@@ -81,6 +106,7 @@ struct Order<'a> {
     hash: Hash<'a>,
     size: u128,
     side: u128,
+    table: Option<&'a [AtomicU16]>,
 }
 
 impl Order<'_> {
@@ -95,20 +121,32 @@ impl Order<'_> {
     }
 
     fn forward(&self, value: u128) -> u128 {
-        (0..ROUNDS).fold(value, |value, round| {
-            let (left, right) = (value / self.side, value % self.side);
-            right * self.side + (left + self.shift(round, right)) % self.side
-        })
+        let step = |(left, right): (u128, u128), round: u8| (right, self.wrapped(left + self.shift(round, right)));
+        let (left, right) = (0..ROUNDS).fold((value / self.side, value % self.side), step);
+        left * self.side + right
     }
 
     fn backward(&self, value: u128) -> u128 {
-        (0..ROUNDS).rev().fold(value, |value, round| {
-            let (left, right) = (value / self.side, value % self.side);
-            (right + self.side - self.shift(round, left)) % self.side * self.side + left
-        })
+        let step =
+            |(left, right): (u128, u128), round: u8| (self.wrapped(right + self.side - self.shift(round, left)), left);
+        let (left, right) = (0..ROUNDS).rev().fold((value / self.side, value % self.side), step);
+        left * self.side + right
+    }
+
+    /// Takes a value below twice the side modulo the side, without a slow division.
+    fn wrapped(&self, value: u128) -> u128 {
+        if value < self.side { value } else { value - self.side }
     }
 
     fn shift(&self, round: u8, half: u128) -> u128 {
-        (self.hash)(&[b"round", &[round], &self.size.to_be_bytes(), &half.to_be_bytes()]) % self.side
+        let entry = self.table.map(|table| &table[usize::from(round) * self.side as usize + half as usize]);
+        if let Some(known) = entry.and_then(|it| it.load(Ordering::Relaxed).checked_sub(1)) {
+            return known.into();
+        }
+        let shift = (self.hash.of)(&[b"round", &[round], &self.size.to_be_bytes(), &half.to_be_bytes()]) % self.side;
+        if let Some(entry) = entry {
+            entry.store(shift as u16 + 1, Ordering::Relaxed);
+        }
+        shift
     }
 }

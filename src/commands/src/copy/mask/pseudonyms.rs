@@ -3,28 +3,33 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use hmac::{Hmac, KeyInit, Mac};
 use ottla_base::ids::Uuid;
 use sha2::Sha256;
 
-use super::{numbers, times};
+use super::numbers::{self, Hash, Shifts};
+use super::times;
 
 const SECONDS_PER_DAY: u32 = 86_400;
 const NANOS_PER_DAY: u128 = SECONDS_PER_DAY as u128 * 1_000_000_000;
 /// The whole days from 1970 until 32-bit time ends in 2038.
 const DAYS: u128 = 24_855;
 
+#[derive(Clone)]
 pub(super) struct Pseudonyms {
     /// An HMAC that is already keyed with the secret. Keying it again would double the work for each hash.
     keyed: Hmac<Sha256>,
+    shifts: Arc<Shifts>,
     /// Each value but 0 gives other pseudonyms of times, for a key whose usual one is taken.
     pub salt: u8,
 }
 
 impl Pseudonyms {
     pub(super) fn new(secret: &[u8]) -> Pseudonyms {
-        Pseudonyms { keyed: Hmac::new_from_slice(secret).expect("a key of HMAC may have any length"), salt: 0 }
+        let keyed = Hmac::new_from_slice(secret).expect("a key of HMAC may have any length");
+        Pseudonyms { keyed, shifts: Arc::default(), salt: 0 }
     }
 
     pub(super) fn text(&self, value: &[u8]) -> String {
@@ -32,7 +37,8 @@ impl Pseudonyms {
             return String::new();
         }
         let text = str::from_utf8(value).unwrap_or_default();
-        let typed = numbers::decimal(&|parts| self.hash(parts), text)
+        let typed = self
+            .with_hash(|hash| numbers::decimal(hash, text))
             .or_else(|| self.uuid_text(text))
             .or_else(|| self.time_text(text));
         if let Some(typed) = typed {
@@ -45,7 +51,7 @@ impl Pseudonyms {
             Ok(IpAddr::V6(_)) => Ipv6Addr::from_bits(hash).to_string(),
             _ if !(text.contains('@') || text.contains(':')) || text.contains(char::is_whitespace) => hex,
             _ if text.contains("://") => format!("https://example.com/{hex}"),
-            _ if text.contains('@') => format!("{hex}@example.com"),
+            _ if text.contains('@') => hex + "@example.com",
             _ => hex,
         }
     }
@@ -56,7 +62,7 @@ impl Pseudonyms {
     }
 
     pub(crate) fn integer(&self, value: i128) -> i128 {
-        numbers::magnitude(&|parts| self.hash(parts), value.unsigned_abs(), value < 0) as i128 * value.signum()
+        self.with_hash(|hash| numbers::magnitude(hash, value.unsigned_abs(), value < 0)) as i128 * value.signum()
     }
 
     /// Replaces a pseudonym until it is in `range`, which keeps different values different. Precondition: the original
@@ -99,7 +105,11 @@ impl Pseudonyms {
 
     /// Replaces a value of a small range, in which hashes would collide and merge different keys.
     fn permute(&self, value: u128, size: u128) -> u128 {
-        numbers::permute(&|parts| self.hash(parts), value, size)
+        self.with_hash(|hash| numbers::permute(hash, value, size))
+    }
+
+    fn with_hash<T>(&self, derive: impl FnOnce(Hash<'_>) -> T) -> T {
+        derive(Hash { of: &|parts| self.hash(parts), shifts: Some(&self.shifts) })
     }
 
     fn time_text(&self, text: &str) -> Option<String> {
@@ -131,7 +141,14 @@ impl Pseudonyms {
 }
 
 fn hex(hash: u128) -> String {
-    format!("{:024x}", hash >> 32)
+    // The capacity leaves space for the domain of an email address.
+    let mut text = String::with_capacity(40);
+    let digit = |nibble: u8| char::from(b"0123456789abcdef"[usize::from(nibble)]);
+    for byte in &hash.to_be_bytes()[..12] {
+        text.push(digit(byte >> 4));
+        text.push(digit(byte & 15));
+    }
+    text
 }
 
 /// Whether bytes are masked as text.

@@ -30,6 +30,8 @@ pub(crate) struct Tally {
     pub numeric_keys: u64,
     /// The number of such keys that were masked under that schema.
     pub(super) decoded_keys: u64,
+    /// Whether a name in JSON was taken for data.
+    pub has_masked_names: bool,
 
     // Only `--mask-all` sets the rest.
     /// The paths of the kept fields, and whether there were too many.
@@ -58,6 +60,28 @@ pub(super) enum Kept {
 }
 
 impl Tally {
+    /// Adds the tally of later records.
+    pub(crate) fn merge(&mut self, other: Tally) {
+        other.matches.into_iter().for_each(|(mask, count)| *self.matches.entry(mask).or_default() += count);
+        other.spellings.into_iter().for_each(|(mask, name)| self.add_spelling(&mask, name));
+        other.kept.into_iter().for_each(|(path, kept)| self.add_kept(&path, kept));
+        self.records += other.records;
+        self.narrowed += other.narrowed;
+        self.has_time_keys |= other.has_time_keys;
+        self.numeric_keys += other.numeric_keys;
+        self.decoded_keys += other.decoded_keys;
+        self.has_masked_names |= other.has_masked_names;
+        self.has_unlisted |= other.has_unlisted;
+        self.formless += other.formless;
+        self.undecoded += other.undecoded;
+        self.shortened += other.shortened;
+        self.salted_keys += other.salted_keys;
+        self.violation = self.violation.take().or(other.violation);
+        for (seen, other) in self.short_keys.as_flattened_mut().iter_mut().zip(other.short_keys.as_flattened()) {
+            *seen |= *other;
+        }
+    }
+
     pub(super) fn add_kept(&mut self, path: &str, kept: Kept) {
         if let Some(known) = self.kept.get_mut(path) {
             *known = kept.max(*known);

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 /// A field's name is copied for each of its masked values, so a longer one is left out.
 const NAME_BYTES_MAX: usize = 64;
 
+#[derive(Clone)]
 pub(super) struct Field {
     pub option: String,
     /// The names that a selected path ends with. There is at least one.
@@ -15,6 +16,10 @@ impl Field {
     pub(super) fn parse(option: &str) -> Option<Field> {
         let names = option.split('.').map(|name| (!name.is_empty()).then(|| name.to_owned())).collect::<Option<_>>()?;
         Some(Field { option: option.to_owned(), names })
+    }
+
+    pub(super) fn spells(&self, name: &str) -> bool {
+        self.option == name || self.names.iter().any(|it| it == name)
     }
 }
 
@@ -61,7 +66,11 @@ impl<'a> Selection<'a> {
     pub(super) fn enter(&mut self, names: &[&str]) {
         let mut level = Level { mask: self.current.mask, ..Level::default() };
         let mut spellings = Vec::new();
-        for name in names {
+        // Most names neither begin a path nor continue one.
+        let begins = |name: &str| self.fields.iter().any(|field| equals_ignoring_case(&field.names[0], name));
+        let may_match = !self.current.partial.is_empty()
+            || names.iter().any(|name| name.bytes().any(|byte| byte == b'.') || begins(name));
+        for name in if may_match { names } else { &[] } {
             let mut partial = self.current.partial.clone();
             for step in name.split('.') {
                 let fresh = (0..self.fields.len()).map(|index| (index, 0, String::new()));
@@ -85,10 +94,13 @@ impl<'a> Selection<'a> {
         }
         match level.mask {
             Some(_) => level.name.extend(names.last().copied().filter(|name| name.len() <= NAME_BYTES_MAX)),
-            None => self.spellings.extend(spellings),
+            None if may_match => self.spellings.extend(spellings),
+            None => {}
         }
-        level.partial.sort_unstable();
-        level.partial.dedup();
+        if may_match {
+            level.partial.sort_unstable();
+            level.partial.dedup();
+        }
         self.outer.push(std::mem::replace(&mut self.current, level));
     }
 

@@ -11,7 +11,9 @@ pub(super) const EMAIL: &str = "ann@corp.test";
 pub(super) const UUID: &str = "123e4567-e89b-12d3-a456-426614174000";
 
 pub(super) fn masker(options: &[&str]) -> Masker {
-    Masker::new(options, SECRET).unwrap()
+    let mut names = Names::default();
+    "a b n x id Id @id email other paid region sha256 @key @value".split(' ').for_each(|name| names.add(name));
+    Masker { names: names.into(), ..Masker::new(options, SECRET).unwrap() }
 }
 
 pub(super) fn pseudonym(text: &str) -> String {
@@ -54,6 +56,40 @@ fn integers_are_permuted_and_fit_their_types() {
     }
     assert_eq!(pseudonym("12.50"), pseudonym("12.5") + "0");
     assert_eq!(pseudonym("12.0"), pseudonym("12") + ".0");
+}
+
+#[test]
+fn the_same_secret_gives_the_pseudonyms_of_earlier_releases() {
+    // In the second pass, the round function's results come from their tables.
+    let pseudonyms = Pseudonyms::new(SECRET);
+    for (value, expected) in [
+        ("ann@corp.test", "2098bfdfa60dd0ce087dc694@example.com"),
+        ("Ann Lee", "f7098035e296c1a2acc3583b"),
+        ("7", "9"),
+        ("42", "28"),
+        ("-4711", "-4808"),
+        ("1772366400123", "4143447556711"),
+        ("9223372036854775807", "7027468275295531613"),
+        ("12.50", "13.20"),
+        ("0.0012", "0.0052"),
+        ("123e4567-e89b-12d3-a456-426614174000", "42f5a1fd-6baf-4001-9451-b0259a245861"),
+        ("192.0.2.1", "3.145.252.102"),
+        ("2001:db8::1", "2df:fce5:7090:1452:3591:fe0a:76fe:f483"),
+        ("https://a.test/x", "https://example.com/293248b963b81e8f8f8d2ee4"),
+        ("2026-03-01", "1989-03-19"),
+        ("2026-03-01T12:00:00.123+01:00", "2026-03-25T04:08:54.000+00:00"),
+        ("12:34", "22:29"),
+        ("04:05:06", "03:20:19"),
+        ("1111111111111111111111111111111111111111", "1955576687426698651322673149561797456342"),
+        ("340282366920938463463374607431768211", "316405141879868787870381578170649051"),
+        ("12 Main St", "5eb68e8ffdb48a5b30e01bcc"),
+        ("2026-03-01 12:00:00Z", "1986-11-15 18:26:05Z"),
+        ("01.03.2026", "19.03.1989"),
+    ]
+    .repeat(2)
+    {
+        assert_eq!(pseudonyms.text(value.as_bytes()), expected);
+    }
 }
 
 #[test]
@@ -289,13 +325,22 @@ fn a_field_in_json_inside_other_text_is_an_error() {
 fn names_that_are_data_are_masked() {
     let schema = protobuf_schema();
     let text = r#"{"extra":{"X":{"@id":{"sha256":null}}}}"#;
-    for name in [EMAIL, UUID, "42", "192.0.2.1"] {
+    for name in [EMAIL, UUID, "42", "192.0.2.1", "ann.lee", "Ann"] {
         let (record, expected) = (text.replace('X', name), text.replace('X', &pseudonym(name)));
         assert_eq!(mask_json(&["extra"], &record).unwrap(), expected);
         assert_eq!(mask_json(&["other"], &record).unwrap(), record);
         let masked = mask(&["extra"], Schema::Protobuf(&schema), &schema.encode(None, &record).unwrap());
         assert_eq!(masked.unwrap(), schema.encode(None, &expected).unwrap());
     }
+}
+
+#[test]
+fn a_name_stays_if_a_schema_declares_it_or_a_mask_spells_it() {
+    let record = r#"{"roles":{"owner":0,"ann":0}}"#;
+    let expected = record.replace("ann", &pseudonym("ann"));
+    assert_eq!(mask_json(&["roles", "owner"], record).unwrap(), expected);
+    let schema = ottla_schema::json::Schema::parse(r#"{"properties":{"roles":{"required":["owner"]}}}"#, &[]).unwrap();
+    assert_eq!(mask(&["roles"], Schema::Json(&schema), record.as_bytes()).unwrap(), expected.as_bytes());
 }
 
 #[test]

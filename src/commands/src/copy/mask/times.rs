@@ -27,14 +27,17 @@ static TAIL: LazyLock<Regex> = LazyLock::new(|| {
 
 /// Returns `None` if `text` is not a time. `replace` maps nanoseconds since 1970 to seconds since 1970.
 pub(super) fn masked(text: &str, replace: impl Fn(i128) -> u32) -> Option<String> {
-    text.bytes().next().filter(u8::is_ascii_digit)?;
+    // Every layout has one of these after its first number.
+    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
+    text.as_bytes().get(digits).filter(|next| digits > 0 && b"-/.:T".contains(next))?;
     let (nanos, layout) = parse(text)?;
     Some(DateTime::from_timestamp(replace(nanos).into(), 0)?.format(&layout).to_string())
 }
 
 /// Reads a text such as `12:34`.
 pub(super) fn minute_of_day(text: &str) -> Option<u32> {
-    let (time, ..) = Some(text).filter(|text| text.len() == 5).and_then(|text| clock(text, "%H:%M"))?;
+    let (time, ..) =
+        Some(text).filter(|text| text.len() == 5 && text.contains(':')).and_then(|text| clock(text, "%H:%M"))?;
     Some(time.num_seconds_from_midnight() / 60)
 }
 

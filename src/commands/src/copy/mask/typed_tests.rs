@@ -108,7 +108,7 @@ fn a_key_may_not_repeat_a_typed_value() {
 fn a_long_name_or_symbol_is_not_repeated_for_each_value() {
     let long = "n".repeat(1000);
     let record = json!({"a": {&long: ["X"]}}).to_string();
-    assert_eq!(masker(&["a"]).record(None, plain(record.as_bytes()), &[]).unwrap().replaced[0].field, "");
+    assert_eq!(masker(&["a"]).record(None, plain(record.as_bytes()), &[]).unwrap().replaced[1].field, "");
     let schema = json!({"type": "string", "name": "io.debezium.data.Enum", "parameters": {"allowed": long}});
     assert_eq!(payload(&schema, r#""X""#), json!(pseudonym("X")).to_string());
 }

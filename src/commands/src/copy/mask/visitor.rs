@@ -6,18 +6,19 @@ use chrono::{DateTime, NaiveTime};
 use ottla_schema::json;
 use ottla_schema::rewrite::{Rewriter, Unreadable};
 
+use super::names::{Naming, is_data};
 use super::pseudonyms::{self, Pseudonyms};
-use super::selection::{Field, Selection};
+use super::selection::Selection;
 use super::{Replaced, times};
 
 /// The most levels of JSON inside strings. Each may nest 100 deep, so this bounds the stack.
 pub(super) const EMBEDDED_MAX: usize = 4;
-/// A name with this many digits is taken for an id. Field names such as `sha256` have fewer.
-const ID_DIGITS_MIN: usize = 4;
 
 pub(super) struct Visitor<'a> {
     /// `None` if values are only recorded.
     pseudonyms: Option<&'a Pseudonyms>,
+    naming: Option<Naming<'a>>,
+    pub has_masked_names: bool,
     embedded: usize,
     pub selection: Selection<'a>,
     pub has_fields: bool,
@@ -31,8 +32,8 @@ pub(super) struct Visitor<'a> {
 }
 
 impl<'a> Visitor<'a> {
-    pub(super) fn new(pseudonyms: &'a Pseudonyms, fields: &'a [Field], whole: Option<&'a str>) -> Visitor<'a> {
-        Visitor::with(Some(pseudonyms), Selection::new(fields, whole))
+    pub(super) fn new(pseudonyms: &'a Pseudonyms, naming: Naming<'a>, whole: Option<&'a str>) -> Visitor<'a> {
+        Visitor { naming: Some(naming), ..Visitor::with(Some(pseudonyms), Selection::new(naming.masks, whole)) }
     }
 
     /// Returns a visitor that collects all values in `originals`, without the cost of hashing them.
@@ -44,6 +45,8 @@ impl<'a> Visitor<'a> {
         let (originals, replaced) = Default::default();
         Visitor {
             pseudonyms,
+            naming: None,
+            has_masked_names: false,
             embedded: 0,
             selection,
             has_fields: false,
@@ -116,9 +119,10 @@ impl Rewriter for Visitor<'_> {
     }
 
     fn name(&mut self, name: &str) -> Option<String> {
-        if !self.is_selected() || !is_data(name) {
+        if !self.is_selected() || self.naming.map_or_else(|| !is_data(name), |it| it.lets_stay(name)) {
             return None;
         }
+        self.has_masked_names = true;
         self.text(name.as_bytes())
     }
 
@@ -179,10 +183,4 @@ impl Rewriter for Visitor<'_> {
         }
         self.pseudonyms.map_or(0, |pseudonyms| pseudonyms.time(nanos))
     }
-}
-
-/// Whether a name in a JSON object looks like the key of a map. Field names must stay, or consumers would miss them.
-fn is_data(name: &str) -> bool {
-    let digits = name.bytes().filter(u8::is_ascii_digit).count();
-    digits >= ID_DIGITS_MIN || digits == name.len() || name.trim_start_matches('@').contains('@')
 }

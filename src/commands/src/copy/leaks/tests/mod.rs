@@ -3,6 +3,9 @@ mod shop;
 use super::*;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use ottla_kafka_tools::console::schemas::Schema;
+use ottla_record::schema_id::{SchemaId, Side};
+use ottla_schema::{Language, avro};
 use serde_json::{Value, json};
 
 const EMAIL: &str = "ada.king@mail.test";
@@ -21,10 +24,15 @@ fn record(value: Value) -> Value {
     json!({"value": value.to_string()})
 }
 
-fn scanned(originals: &Originals, records: impl IntoIterator<Item = Value>) -> Vec<scan::Finding> {
-    let mut scan = Scan::new(originals);
-    records.into_iter().for_each(|record| scan.line(&record.to_string()));
-    scan.finish().collect()
+fn scanned(originals: &Originals, records: impl IntoIterator<Item = Value>) -> Vec<Finding> {
+    let (mut evidence, mut schemas) = (TopicEvidence::default(), Resolved::new());
+    let schema = r#"{"type":"record","name":"R","fields":[{"name":"to","type":"string"}]}"#;
+    let schema = Schema::Avro(Box::new(avro::Schema::parse(schema, &[]).unwrap()));
+    schemas.insert((Side::Value, SchemaId::Number(7)), Some(schema));
+    for block in Vec::from_iter(records.into_iter().map(|record| format!("{record}\n"))).chunks(7) {
+        evidence.add(scan::lines(originals, &schemas, block.concat().as_bytes()).unwrap());
+    }
+    evidence.findings(originals)
 }
 
 fn reported(originals: &Originals, records: impl IntoIterator<Item = Value>, allowed: &[String]) -> String {
@@ -104,7 +112,8 @@ fn a_replacement_that_equals_another_original_is_no_leak() {
 #[test]
 fn the_report_names_the_field_and_the_option_but_no_value() {
     let originals = masked("f", &[EMAIL, "Ada", "Ada Byron"]);
-    let binary = STANDARD.encode(format!("\0{EMAIL}"));
+    // The second has the address after the end of its record.
+    let [in_field, trailing] = ["", "\0"].map(|it| STANDARD.encode(format!("\0\0\0\0\x07{it}\x24{EMAIL}")));
     for (record, expected) in [
         (record(json!({"a": [{"b": EMAIL}, {"b": EMAIL}]})), "field a.b of 2 records. Add --mask-in t a.b,"),
         (record(json!({"seen": {EMAIL: 1}})), "field seen.* of 2 records. Add --mask-in t seen,"),
@@ -113,8 +122,8 @@ fn the_report_names_the_field_and_the_option_but_no_value() {
         (json!({"key": EMAIL}), "Add --mask-in t @key, or accept it with --allow-readable t:@key"),
         (json!({"headers": [{"key": "to", "value": EMAIL}]}), "Add --mask-in t @header.to,"),
         (json!({"headers": [{"key": EMAIL, "value": null}]}), "header * of 2 records. Leave the topic out"),
-        (json!({"value_base64": binary, "value_decoded": {"to": EMAIL}}), "field to of"),
-        (json!({"value_base64": binary, "value_decoded": {}}), "the value of"),
+        (json!({"value_base64": in_field}), "field to of"),
+        (json!({"value_base64": trailing}), "the value of"),
     ] {
         let report = reported(&originals, [record.clone(), record], &[]);
         assert!(report.contains(expected) && report.matches("still readable").count() == 1, "{report}");
@@ -123,14 +132,10 @@ fn the_report_names_the_field_and_the_option_but_no_value() {
 }
 
 #[test]
-fn places_that_repeat_a_constant_share_a_line_and_no_finding_gives_none() {
-    let mut originals = masked("tenant", &["TENANT-0042"; 100]);
-    add(&mut originals, "email", EMAIL, "x");
-    let report = reported(&originals, [record(json!({"a": "TENANT-0042", "b": "TENANT-0042", "c": EMAIL}))], &[]);
-    assert!(
-        report.lines().count() == 2 && report.contains("field c of") && report.contains("in t:a, t:b."),
-        "{report}"
-    );
+fn a_value_that_all_records_share_gets_advice_too_and_no_finding_gives_no_line() {
+    let originals = masked("tenant", &["TENANT-0042"; 100]);
+    let report = reported(&originals, [record(json!({"a": "TENANT-0042"}))], &[]);
+    assert!(report.ends_with("Add --mask-in t a, or accept it with --allow-readable t:a"), "{report}");
     assert_eq!(reported(&originals, [record(json!({"a": "nothing"}))], &[]), "");
 }
 
@@ -153,6 +158,9 @@ fn too_many_values_are_sampled_and_the_report_says_so() {
     assert!(report(0..500).contains("still readable") && report(4_500..5_000).contains("still readable"));
     assert!(report(5_000..9_000).starts_with("The search was partial: only 1 in 32 "));
     assert_eq!(Report::new(&[]).problem(&originals), Some(Problem::Partial));
+    for allowed in ["@partial", "@all"] {
+        assert_eq!(Report::new(&[allowed.to_owned()]).problem(&originals), None);
+    }
 }
 
 #[test]

@@ -1,23 +1,28 @@
 //! Matches the paths of `--keep` against the current position in a record. Its buffers are reused for all records.
 //!
-//! Unlike a mask, a path matches only entire names. Otherwise `--keep id` would keep the entry of `ann@mail.id` in a map.
+//! Unlike a mask, a path begins at the root of the value, and matches only entire names. Otherwise `--keep name` would
+//! also keep `customer.name`, and `--keep ann` the entry of `ann.lee` in a map.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use super::super::names::is_data;
 use super::super::{HEADER, KEY, MaskError, VALUE};
 use super::Root;
 
 /// Stands for a name that may be data.
 const HIDDEN: &str = "*";
 const NAME_BYTES_MAX: usize = 64;
-/// A name with this many digits is taken for an id. Field names such as `sha256` have fewer.
-const ID_DIGITS_MIN: usize = 4;
 
+#[derive(Clone)]
 pub(super) struct Keeps {
-    options: Vec<Keep>,
+    /// All threads share them.
+    options: Arc<[Keep]>,
     current: Level,
     outer: Vec<Level>,
     /// The options that match in part, for all levels.
     partial: Vec<Partial>,
-    /// The current position, with only the names that stay readable.
+    /// The current position, if it is kept or leads to a field that is.
     path: String,
 }
 
@@ -25,7 +30,7 @@ struct Keep {
     path: String,
     /// Whether it is `@value`, or begins with `@key` or `@header.`, which no field can match.
     is_rooted: bool,
-    is_matched: bool,
+    is_matched: AtomicBool,
 }
 
 /// The index of an option, and how many of its bytes have matched.
@@ -52,7 +57,7 @@ impl Keeps {
         let keep = |path: &str| {
             let is_rooted = path == VALUE || path.split('.').next() == Some(KEY) || path.starts_with(HEADER);
             let is_valid = path.strip_prefix(HEADER).map_or(!path.split('.').any(str::is_empty), |it| !it.is_empty());
-            let keep = is_valid.then(|| Keep { path: path.to_owned(), is_rooted, is_matched: false });
+            let keep = is_valid.then(|| Keep { path: path.to_owned(), is_rooted, is_matched: AtomicBool::new(false) });
             keep.ok_or_else(|| MaskError::InvalidKeep(path.to_owned()))
         };
         let options = options.iter().map(|it| keep(it.as_ref())).collect::<Result<_, _>>()?;
@@ -60,7 +65,7 @@ impl Keeps {
     }
 
     pub(crate) fn unmatched(&self) -> impl Iterator<Item = &str> {
-        self.options.iter().filter(|it| !it.is_matched).map(|it| it.path.as_str())
+        self.options.iter().filter(|it| !it.is_matched.load(Ordering::Relaxed)).map(|it| it.path.as_str())
     }
 
     pub(crate) fn has_bare_values(&self) -> bool {
@@ -73,6 +78,8 @@ impl Keeps {
         self.outer.clear();
         self.partial.clear();
         self.path.clear();
+        let is_for_root = |index: &usize| self.options[*index].is_rooted != (root == Root::Value);
+        self.partial.extend((0..self.options.len()).filter(is_for_root).map(|index| (index, 0)));
         match root {
             Root::Key => self.enter(&[KEY], Step::Root),
             Root::Value => {}
@@ -100,9 +107,9 @@ impl Keeps {
 
     /// Whether an option spells out `name` as a next step. Such a name is no secret, and must stay to be found.
     pub(crate) fn spells(&self, name: &str) -> bool {
-        let partial = self.partial[self.current.partial_start..].iter().copied();
-        let fresh = (0..self.options.len()).filter(|index| !self.options[*index].is_rooted).map(|index| (index, 0));
-        partial.chain(fresh).any(|(index, at)| self.options[index].after(at, name).is_some())
+        self.partial[self.current.partial_start..]
+            .iter()
+            .any(|(index, at)| self.options[*index].after(*at, name).is_some())
     }
 
     /// Descends into a field that is known by each of `names`.
@@ -111,24 +118,24 @@ impl Keeps {
         let mut level =
             Level { is_kept: self.current.is_kept, has_fields: false, partial_start: to, path_start: self.path.len() };
         let mut spelled = None;
-        for candidate in from..to + self.options.len() {
-            let (index, at) = if candidate < to { self.partial[candidate] } else { (candidate - to, 0) };
-            let keep = &mut self.options[index];
-            if at == 0 && keep.is_rooted != (step == Step::Root) {
-                continue;
-            }
+        for candidate in from..to {
+            let (index, at) = self.partial[candidate];
+            let keep = &self.options[index];
             for name in names {
                 let Some(end) = keep.after(at, name) else { continue };
                 spelled = Some(*name);
                 if end == keep.path.len() {
-                    (level.is_kept, keep.is_matched) = (true, true);
+                    level.is_kept = true;
+                    if !keep.is_matched.load(Ordering::Relaxed) {
+                        keep.is_matched.store(true, Ordering::Relaxed);
+                    }
                 } else if !self.partial[to..].contains(&(index, end + 1)) {
                     self.partial.push((index, end + 1));
                 }
             }
         }
-        if !self.options.is_empty() {
-            let is_shown = |name: &&str| step == Step::Root || (step == Step::Field && is_identifier(name));
+        if level.is_kept || spelled.is_some() {
+            let is_shown = |name: &&str| step == Step::Root || (step == Step::Field && may_list(name));
             self.path += if self.path.is_empty() { "" } else { "." };
             self.path += spelled.or_else(|| names.last().copied().filter(is_shown)).unwrap_or(HIDDEN);
         }
@@ -151,11 +158,7 @@ impl Keep {
     }
 }
 
-/// Whether a name in JSON looks like that of a field. Letters outside ASCII do not count: they may be a person's name.
-pub(super) fn is_identifier(name: &str) -> bool {
-    let word = name.trim_start_matches(['@', '$', '_']).as_bytes();
-    name.len() <= NAME_BYTES_MAX
-        && word.first().is_some_and(u8::is_ascii_alphabetic)
-        && word.iter().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-' | b'.'))
-        && word.iter().filter(|byte| byte.is_ascii_digit()).count() < ID_DIGITS_MIN
+/// Whether a name inside a kept field is worth listing. The entries of a map are not.
+fn may_list(name: &str) -> bool {
+    name.len() <= NAME_BYTES_MAX && !is_data(name)
 }

@@ -5,7 +5,7 @@
 //!
 //! Invariant: a byte of a record reaches the result only if it is kept, or is one of these:
 //! - a schema id that the registry has, on a key or value that the schema decodes;
-//! - the name of a header, a name that a schema declares, or a name in JSON that looks like an identifier;
+//! - the name of a header, a name that a schema declares, or a name in JSON that `names` takes for a field;
 //! - the names and types in a schema of Kafka Connect;
 //! - shape: nulls, empty values, zeros, the branches of unions, the scales of decimals, and JSON's spacing.
 //!
@@ -30,6 +30,7 @@ use self::keeps::Keeps;
 use self::keys::{Claim, Keys};
 use self::visitor::{Recent, Visitor};
 use super::error::Place;
+use super::names::Naming;
 use super::selection::Selection;
 use super::{
     Encoding, HEADER, KEY, MaskError, Masked, Masker, Part, Replaced, Schema, json_schema_violation, may_be_long,
@@ -39,7 +40,7 @@ use super::{
 /// A key almost surely finds a free time within this many salts, while up to half of all times are taken.
 const SALTS_MAX: u8 = 64;
 
-/// The state that all topics share.
+/// The state that all topics share. Each thread has its own, and only the first compares keys.
 pub(crate) struct MaskAll {
     keeps: Keeps,
     keys: Keys,
@@ -69,6 +70,10 @@ impl MaskAll {
         Ok(MaskAll { keeps: Keeps::new(options)?, keys: Keys::default(), recent: Recent::default() })
     }
 
+    pub(crate) fn fork(&self) -> MaskAll {
+        MaskAll { keeps: self.keeps.clone(), keys: Keys::default(), recent: Recent::default() }
+    }
+
     /// Returns the values of `--keep` that no record has matched.
     pub(crate) fn unmatched(&self) -> impl Iterator<Item = &str> {
         self.keeps.unmatched()
@@ -78,7 +83,6 @@ impl MaskAll {
     /// Precondition: the maskers of all calls have the same secret.
     pub(crate) fn record(
         &mut self,
-        topic: &str,
         masker: &mut Masker,
         [key, value]: [Option<Part<'_>>; 2],
         headers: &[(&[u8], Option<&[u8]>)],
@@ -89,7 +93,7 @@ impl MaskAll {
         for (side, part) in [(Side::Key, inner_key), (Side::Value, value)] {
             let Some(part) = part else { continue };
             let (masked, is_decoded) = match side {
-                Side::Key => self.distinct_key(topic, masker, part, &mut named)?,
+                Side::Key => self.part(masker, Root::Key, part, &mut named)?,
                 Side::Value if self.keeps.has_bare_values() && bare::is_bare(part, headers) => {
                     self.part(masker, Root::BareValue, part, &mut named)?
                 }
@@ -127,30 +131,31 @@ impl MaskAll {
         Ok(Masked { key: new_key, window_bytes, value, headers, replaced: named.replaced })
     }
 
-    /// Like [`MaskAll::part`], but salts the key's times until no other key of the topic has the result. The key is
-    /// without its window, so it gets the same result in all windows. Precondition: `named` is empty.
-    fn distinct_key(
+    /// Salts the times in the key of `masked` until no other key of the topic has the result. `key` is the original.
+    /// Windows are not compared, so a key gets the same result in all of them.
+    pub(crate) fn separate_key(
         &mut self,
         topic: &str,
         masker: &mut Masker,
         key: Part<'_>,
-        named: &mut Named,
-    ) -> Result<(Vec<u8>, bool), MaskError> {
-        let usual = self.part(masker, Root::Key, key, named)?;
-        if self.keys.claim(topic, key.bytes, &usual.0) != Claim::Taken {
-            return Ok(usual);
+        masked: &mut Masked,
+    ) -> Result<(), MaskError> {
+        let claim = |all: &mut MaskAll, masked: &Masked| {
+            let [original, new] = masked.partition_keys(Some(key.bytes)).map(Option::unwrap_or_default);
+            all.keys.claim(topic, original, new)
+        };
+        if claim(self, masked) != Claim::Taken {
+            return Ok(());
         }
+        // The first attempt has counted the key, so this tally is dropped.
+        let mut salter = masker.fork();
         for salt in 1..=SALTS_MAX {
-            // The first attempt has counted the key.
-            let tally = std::mem::take(&mut masker.tally);
-            (masker.pseudonyms.salt, *named) = (salt, Named::default());
-            let salted = self.part(masker, Root::Key, key, named);
-            (masker.pseudonyms.salt, masker.tally) = (0, tally);
-            let salted = salted?;
-            let claim = self.keys.claim(topic, key.bytes, &salted.0);
+            salter.pseudonyms.salt = salt;
+            masked.key = self.record(&mut salter, [Some(key), None], &[])?.key;
+            let claim = claim(self, masked);
             masker.tally.salted_keys += u64::from(claim == Claim::New);
             if claim != Claim::Taken {
-                return Ok(salted);
+                return Ok(());
             }
         }
         Err(MaskError::KeysMerge)
@@ -236,13 +241,19 @@ impl MaskAll {
         };
         self.keeps.start(root);
         let masks = (whole.is_some() || !masker.fields.is_empty()).then(|| Selection::new(&masker.fields, whole));
-        let mut visitor = Visitor::new(&masker.pseudonyms, &mut self.recent, &mut self.keeps, masks, &mut masker.tally);
+        let naming = Naming { names: &masker.names, masks: &masker.fields, vocabulary: None };
+        let mut visitor =
+            Visitor::new(&masker.pseudonyms, naming, &mut self.recent, &mut self.keeps, masks, &mut masker.tally);
         let result = walk(&mut visitor);
         let (matched, replaced) = visitor.finish();
         named.matched.extend(matched.into_iter().map(str::to_owned));
         named.replaced.extend(replaced);
         result
     }
+}
+
+pub(super) fn without_window(key: Part<'_>) -> Part<'_> {
+    windows::split(key).0
 }
 
 /// Returns the position of the header that names the schema of a decoded key or value, and the part of it that stays.

@@ -10,11 +10,14 @@ use ottla_seed_runner::Seeds;
 use serde_json::{Map, Value, json};
 
 use super::super::tests::PREFIX;
+use super::super::{Census, Names};
 use super::tests::Topic;
 use super::*;
 
 const KEPT: &str = "plan";
-const RECORDS: usize = 4;
+/// Every path to [`KEPT`] in the outermost record. Protobuf has that in a field.
+const KEEPS: [&str; 5] = [KEPT, "root.plan", "@key.plan", "@key.root.plan", "@header.h.plan"];
+const RECORDS: i64 = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Format {
@@ -35,14 +38,15 @@ fn no_value_outside_the_kept_fields_is_left_and_the_records_still_decode() {
         let mut source = Source { rng: Rng::from_seed(seed), hidden: Vec::new(), kept: Vec::new(), names: 0 };
         // Each format is a key, a value and a header within six seeds.
         let [key, value, header] = [1, 0, 2].map(|shift| source.writer(FORMATS[(seed as usize + shift) % 6]));
-        for _ in 0..RECORDS {
-            check_record(&mut source, [&key, &value, &header]);
+        let mut census = Census::default();
+        for offset in 0..RECORDS {
+            check_record(&mut source, &mut census, offset, [&key, &value, &header]);
         }
         Ok(())
     });
 }
 
-fn check_record(source: &mut Source, [of_key, of_value, of_header]: [&Writer; 3]) {
+fn check_record(source: &mut Source, census: &mut Census, offset: i64, [of_key, of_value, of_header]: [&Writer; 3]) {
     (source.hidden, source.kept) = Default::default();
     // A header has no schema, so the fields of an encoded one cannot be kept.
     let header = source.payload(of_header);
@@ -68,7 +72,11 @@ fn check_record(source: &mut Source, [of_key, of_value, of_header]: [&Writer; 3]
             writer.schema().map(|schema| Encoding { schema, prefix_bytes: prefix.len(), header_indexes: &[] });
         Some(Part { bytes, encoding })
     });
-    let masked = Topic::new(&[KEPT], &[]).record(parts, &headers).unwrap();
+    let (mut topic, mut names) = (Topic::new(&KEEPS, &[]), Names::default());
+    census.add((0, offset), parts, &headers);
+    census.find_fields(&mut names);
+    topic.masker.names = names.into();
+    let masked = topic.record(parts, &headers).unwrap();
 
     let mut decoded = String::new();
     let mut output = Vec::from_iter(masked.headers.iter().flatten().cloned());
@@ -90,6 +98,7 @@ fn check_record(source: &mut Source, [of_key, of_value, of_header]: [&Writer; 3]
 }
 
 enum Shape {
+    Kept,
     Text,
     Long,
     Double,
@@ -176,7 +185,8 @@ impl Source {
 
     fn record(&mut self, depth: u64) -> Shape {
         let mut fields = Vec::from_iter((0..1 + self.rng.below(4)).map(|_| (self.name(), self.shape(depth + 1))));
-        fields.extend(self.rng.one_in(2).then(|| (KEPT.to_owned(), Shape::Text)));
+        fields
+            .extend(self.rng.one_in(2).then(|| (KEPT.to_owned(), if depth == 0 { Shape::Kept } else { Shape::Text })));
         Shape::Record(fields)
     }
 
@@ -200,7 +210,7 @@ impl Source {
 
     fn avro(&mut self, shape: &Shape) -> Value {
         match shape {
-            Shape::Text => json!("string"),
+            Shape::Kept | Shape::Text => json!("string"),
             Shape::Long => json!("long"),
             Shape::Double => json!("double"),
             Shape::Bytes => json!("bytes"),
@@ -222,7 +232,7 @@ impl Source {
     /// Returns the type of a field, and adds its messages to `out`.
     fn protobuf(&mut self, shape: &Shape, out: &mut String) -> String {
         match shape {
-            Shape::Text => "string".to_owned(),
+            Shape::Kept | Shape::Text => "string".to_owned(),
             Shape::Long => ["int64", "sint64", "fixed64"][self.rng.below(3) as usize].to_owned(),
             Shape::Double => "double".to_owned(),
             Shape::Bytes | Shape::Fixed => "bytes".to_owned(),
@@ -285,21 +295,12 @@ impl Source {
             Shape::Optional(_) if self.rng.one_in(3) => Value::Null,
             Shape::Optional(inner) => self.value(inner, format),
             Shape::List(inner) => (0..self.rng.below(3)).map(|_| self.value(inner, format)).collect(),
-            Shape::Map(inner) => {
-                // In JSON, a name that looks like an identifier stays.
-                let mark = if matches!(format, Format::Avro | Format::Protobuf) { "" } else { " x" };
-                (0..self.rng.below(3)).map(|_| (self.word(5) + mark, self.value(inner, format))).collect()
-            }
-            Shape::Record(fields) => {
-                let field = |(name, shape): &(String, Shape)| {
-                    if name != KEPT {
-                        return (name.clone(), self.value(shape, format));
-                    }
-                    let word = format!("kept-{}", self.rng.next_u64());
-                    self.kept.push(word.clone().into_bytes());
-                    (name.clone(), word.into())
-                };
-                fields.iter().map(field).collect()
+            Shape::Map(inner) => (0..self.rng.below(3)).map(|_| (self.word(5), self.value(inner, format))).collect(),
+            Shape::Record(fields) => fields.iter().map(|(name, it)| (name.clone(), self.value(it, format))).collect(),
+            Shape::Kept => {
+                let word = format!("kept-{}", self.rng.next_u64());
+                self.kept.push(word.clone().into_bytes());
+                word.into()
             }
         }
     }
@@ -309,7 +310,7 @@ impl Source {
             0 => format!("{}@{}.test", self.word(4), self.word(6)),
             1 => format!("https://{}/?to={}", self.word(5), self.word(4)),
             2 => format!("<a>{} é {}</a>", self.word(4), self.word(30)),
-            3 => json!({"inner": [self.text()], self.word(5) + "@x": self.long()}).to_string(),
+            3 => json!({"inner": [self.text()], self.word(5): self.long()}).to_string(),
             4 => format!("{{\"cut\":\"{}", self.word(4)),
             5 => self.long().to_string(),
             6 => {
@@ -346,7 +347,7 @@ impl Source {
 
 fn of_json(shape: &Shape) -> Value {
     match shape {
-        Shape::Text | Shape::Bytes | Shape::Fixed => json!({"type": "string"}),
+        Shape::Kept | Shape::Text | Shape::Bytes | Shape::Fixed => json!({"type": "string"}),
         Shape::Long => json!({"type": "integer"}),
         Shape::Double => json!({"type": "number"}),
         Shape::Boolean => json!({"type": "boolean"}),

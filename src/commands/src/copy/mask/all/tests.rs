@@ -1,16 +1,14 @@
 use ottla_schema::{Language, avro, json as json_schema};
 use serde_json::{Value, json};
 
-use super::super::Report;
 use super::super::tests::{EMAIL, PREFIX, UUID, masker, plain, protobuf_schema, pseudonym};
+use super::super::{Header, Report};
 use super::*;
-
-type Header<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// One topic under `--mask-all`.
 pub(super) struct Topic {
     all: MaskAll,
-    masker: Masker,
+    pub masker: Masker,
 }
 
 impl Topic {
@@ -19,7 +17,9 @@ impl Topic {
     }
 
     pub(super) fn record(&mut self, parts: [Option<Part<'_>>; 2], headers: &[Header<'_>]) -> Result<Masked, MaskError> {
-        self.all.record("t", &mut self.masker, parts, headers)
+        let mut masked = self.all.record(&mut self.masker, parts, headers)?;
+        parts[0].map_or(Ok(()), |key| self.all.separate_key("t", &mut self.masker, key, &mut masked))?;
+        Ok(masked)
     }
 
     fn key(&mut self, key: &[u8]) -> Result<Vec<u8>, MaskError> {
@@ -53,13 +53,15 @@ fn check(topic: &mut Topic, text: &str) {
 }
 
 #[test]
-fn json_keeps_only_identifiers_and_kept_fields() {
-    let topic = &mut Topic::new(&["plan", "first name", "a.b", "id", "unused"], &[]);
-    check(topic, r#"{"plan":"basic","email":"<ann@corp.test>","email":[<1234>,null],"first name":"Ann"}"#);
-    check(topic, r#"{"<Ann Lee>":{"plan":1},"<王伟>":<2>,"<ann@mail.id>":<3>,"ann.id":<4>,"<u12345>":<5>}"#);
-    check(topic, r#"{"a.b":1,"b":<2>,"x":{"a":[{"b":{"c":3,"d e":4}}]},"s":"{\"plan\":5,\"n\":<6>}"}"#);
-    assert_eq!(topic.kept(), "*.plan, a.b, first name, plan, s.plan, x.a.b.*, x.a.b.c");
-    assert_eq!(Vec::from_iter(topic.all.unmatched()), ["id", "unused"]);
+fn json_keeps_only_the_names_of_fields_and_the_fields_kept_from_the_root() {
+    let topic = &mut Topic::new(&["plan", "first name", "a.b", "s.plan", "ann", "unused"], &["zip"]);
+    check(topic, r#"{"plan":"basic","email":"<ann@corp.test>","email":[<1234>,null],"first name":"Ann","zip":<7>}"#);
+    check(topic, r#"{"<Ann Lee>":{"<plan>":<1>},"<王伟>":<2>,"<ann@mail.id>":<3>,"<ann.id>":<4>,"<bob>":<5>}"#);
+    check(topic, r#"{"a.b":1,"b":<2>,"a":[{"b":{"c":3,"4711":4}}],"x":{"a":{"b":<5>}},"s":"{\"plan\":5,\"n\":<6>}"}"#);
+    assert_eq!(topic.kept(), "a.b, a.b.*, a.b.c, first name, plan, s.plan");
+    assert_eq!(Vec::from_iter(topic.all.unmatched()), ["ann", "unused"]);
+    assert_eq!(topic.masker.names.stayed(), ["a", "b", "email", "n", "x"]);
+    assert_eq!(topic.key(br#"{"plan":0}"#).unwrap(), format!(r#"{{"{}":0}}"#, pseudonym("plan")).as_bytes());
 }
 
 #[test]
@@ -126,7 +128,7 @@ fn different_keys_never_merge() {
         keys.each_ref().map(|key| topic.key(key.as_bytes()).err())
     };
     assert_eq!(outcomes(&[]), [None, None, Some(MaskError::KeysMerge)]);
-    assert_eq!(outcomes(&["paid"]), [None, None, None]);
+    assert_eq!(outcomes(&["@key.paid"]), [None, None, None]);
 }
 
 #[test]

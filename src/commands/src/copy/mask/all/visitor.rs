@@ -2,24 +2,25 @@
 //!
 //! It never fails: text that cannot be walked is replaced as a whole.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use ottla_schema::json::{self, Symbols, Vocabulary};
 use ottla_schema::rewrite::{Rewriter, Unreadable};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
+use super::super::names::Naming;
 use super::super::pseudonyms::{self, Pseudonyms};
 use super::super::report::Kept;
 use super::super::selection::Selection;
 use super::super::visitor::EMBEDDED_MAX;
 use super::super::{Replaced, Tally};
-use super::keeps::{Keeps, Step, is_identifier};
+use super::keeps::{Keeps, Step};
 
-const RECENT_SLOTS: usize = 1 << 14;
+const RECENT_SLOTS: usize = 1 << 12;
 const RECENT_BYTES_MAX: usize = 64;
 
-/// The pseudonyms of recent short values, by their hashes. A number takes more than 20 HMACs, and most values repeat.
+/// The pseudonyms of recent numbers and times, by their hashes. Other text takes only one HMAC, which is as fast.
 pub(super) struct Recent(Vec<(u128, String)>);
 
 impl Default for Recent {
@@ -30,7 +31,7 @@ impl Default for Recent {
 
 impl Recent {
     fn text(&mut self, pseudonyms: &Pseudonyms, value: &[u8]) -> String {
-        if value.len() > RECENT_BYTES_MAX || pseudonyms.salt > 0 {
+        if !matches!(value.first(), Some(b'-' | b'0'..=b'9')) || value.len() > RECENT_BYTES_MAX || pseudonyms.salt > 0 {
             return pseudonyms.text(value);
         }
         let hash = xxh3_128(value);
@@ -44,6 +45,7 @@ impl Recent {
 
 pub(super) struct Visitor<'a> {
     pseudonyms: &'a Pseudonyms,
+    naming: Naming<'a>,
     recent: &'a mut Recent,
     keeps: &'a mut Keeps,
     /// `None` if no `--mask` can apply.
@@ -53,7 +55,7 @@ pub(super) struct Visitor<'a> {
     vocabulary: Option<(&'a Vocabulary, Vec<&'a Symbols>)>,
     embedded: usize,
     /// For the hash of each masked name or map key, that of the original.
-    names: HashMap<u64, u64>,
+    names: BTreeMap<u64, u64>,
     replaced: Vec<Replaced>,
     pub has_removed: bool,
 }
@@ -61,16 +63,18 @@ pub(super) struct Visitor<'a> {
 impl<'a> Visitor<'a> {
     pub(super) fn new(
         pseudonyms: &'a Pseudonyms,
+        naming: Naming<'a>,
         recent: &'a mut Recent,
         keeps: &'a mut Keeps,
         masks: Option<Selection<'a>>,
         tally: &'a mut Tally,
     ) -> Visitor<'a> {
         let (vocabulary, embedded, names, replaced, has_removed) = Default::default();
-        Visitor { pseudonyms, recent, keeps, masks, tally, vocabulary, embedded, names, replaced, has_removed }
+        Visitor { pseudonyms, naming, recent, keeps, masks, tally, vocabulary, embedded, names, replaced, has_removed }
     }
 
     pub(crate) fn use_vocabulary(&mut self, vocabulary: &'a Vocabulary) {
+        self.naming.vocabulary = Some(vocabulary);
         self.vocabulary = Some((vocabulary, vec![vocabulary.symbols(None)]));
     }
 
@@ -226,10 +230,10 @@ impl Rewriter for Visitor<'_> {
     }
 
     fn name(&mut self, name: &str) -> Option<String> {
-        let is_declared = || self.vocabulary.as_ref().is_some_and(|(vocabulary, _)| vocabulary.declares(name));
-        if !self.is_selected() || is_identifier(name) || is_declared() || self.keeps.spells(name) {
+        if !self.is_selected() || self.keeps.spells(name) || self.naming.lets_stay(name) {
             return None;
         }
+        self.tally.has_masked_names = true;
         let masked = self.text(name.as_bytes()).into_bytes();
         Some(String::from_utf8_lossy(&self.distinct(name.as_bytes(), masked)).into_owned())
     }
