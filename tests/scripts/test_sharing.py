@@ -43,6 +43,17 @@ class Sharing(unittest.TestCase):
                 older = used & OLDER_HELPERS
                 self.assertEqual(older, set(), f"{path} must use Process, Node or Cluster from compat/harness.py")
 
+    def test_suites_share_one_process_one_broker_and_one_varint(self):
+        exempt = (ROOT / "scripts" / "lint-exempt.txt").read_text().splitlines()
+        package = ROOT / "compat-tests" / "compat"
+        texts = {path: path.read_text() for path in set(package.rglob("*.py")) - {ROOT / name for name in exempt}}
+        for pattern, owner in [
+            (r"class Process\b", "harness.py"),
+            (r"class Broker\b", "benchmarks/brokers.py"),
+            (r"& (0x7[Ff]|127)\b|(<<|>>)=? 7\b", "support/varint.py"),
+        ]:
+            self.assertEqual([path for path, text in texts.items() if re.search(pattern, text)], [package / owner])
+
     def test_the_harness_imports_no_suite(self):
         for name in ("harness.py", "waiting.py"):
             imports = [node for node in syntax(ROOT / "compat-tests" / "compat" / name, ast.ImportFrom) if node.level]

@@ -29,6 +29,7 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import NewTopic
 
 from compat import cache, nodes
+from compat.bench_loads import varint
 from compat.harness import KAFKA, Node, Process, same, temporary_process
 from compat.runner import Case, Test
 from compat.suites.schema_registry.stage import Body, Registry, avro
@@ -113,11 +114,7 @@ def avro_value(value: int | str) -> bytes:
     """Encodes a string, or a number that is not negative."""
     if isinstance(value, str):
         return avro_value(len(value.encode())) + value.encode()
-    rest, out = 2 * value, bytearray()
-    while rest > 0x7F:
-        out.append(rest & 0x7F | 0x80)
-        rest >>= 7
-    return bytes([*out, rest])
+    return varint(2 * value)
 
 
 def measure_masks(kind: str, case: Case) -> None:
