@@ -43,7 +43,7 @@ pub struct Options {
     #[arg(long, value_name = "FILE", help_heading = headings::DATA)]
     pub seed: Option<PathBuf>,
 
-    /// Wait as long as Kafka does, and imitate a few of its bugs.
+    /// Have Kafka's waits, and a few of its bugs.
     ///
     /// Ottla shortens some of Kafka's waits, which can hide a bug in an application. Use this option in CI if you
     /// deploy on Kafka. Each new classic group then takes three seconds to start. Variable: OTTLA_STRICT=1.
