@@ -4,6 +4,7 @@ use crate::harness::fixture::*;
 use crate::node::consumer_groups::{beat, joining, standing};
 use crate::node::groups::fetch_offsets;
 use crate::node::transactions::{ABORT, COMMIT, CONCURRENT_TRANSACTIONS, Producer};
+use kafka_protocol::messages::ApiVersionsRequest;
 use std::path::Path;
 
 fn start(dir: &Path) -> Broker {
@@ -91,6 +92,24 @@ fn heartbeats_are_short_unless_the_node_is_strict() {
         find_coordinator(&mut client, "g");
         // The second member's assignment is pending.
         assert_eq!(["a", "b"].map(|member| client.call(&joining("g", member), 1).heartbeat_interval_ms), wanted);
+    }
+}
+
+#[test]
+fn a_client_that_reconnects_gets_its_assignment_again_unless_the_node_is_strict() {
+    for (is_strict, wanted) in [(false, Some(vec![0])), (true, None)] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut options = Broker::options(dir.path(), &[]);
+        options.strict = is_strict;
+        let broker = Broker::of(options);
+        let mut client = broker.connect();
+        create(&mut client, "t", 1, &[]);
+        find_coordinator(&mut client, "g");
+        let (epoch, _) = standing(&mut client, &joining("g", "a"));
+        let mut client = broker.connect();
+        let versions = ApiVersionsRequest::default().with_client_software_name(s("librdkafka"));
+        client.call(&versions.with_client_software_version(s("2.16.0")), 3);
+        assert_eq!([(); 2].map(|()| standing(&mut client, &beat("g", "a", epoch)).1), [wanted, None]);
     }
 }
 

@@ -19,6 +19,7 @@ use ottla_net::task::boxed;
 use ottla_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use ottla_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 typed_api!(#[frequent] "ConsumerGroupHeartbeat", 0..=1, ConsumerGroupHeartbeatRequest, handle; Read Group, Describe Topic);
 
@@ -31,6 +32,7 @@ async fn handle(context: RequestContext, request: ConsumerGroupHeartbeatRequest)
             response.error_message = message.map(text);
         }
         Ok(HeartbeatResult { member_id, member_epoch, heartbeat_interval_ms, assignment, regexes_to_resolve }) => {
+            context.connection.has_heartbeat.store(true, Ordering::Relaxed);
             response.member_id = Some(text(member_id));
             response.member_epoch = member_epoch;
             response.heartbeat_interval_ms = heartbeat_interval_ms;
@@ -78,6 +80,9 @@ async fn ask(
         owned: request
             .topic_partitions
             .map(|topics| topics.into_iter().map(|it| (it.topic_id, it.partitions)).collect()),
+        // Only librdkafka needs this, and all of its bindings send a software name.
+        has_reconnected: context.connection.software.get().is_some()
+            && !context.connection.has_heartbeat.load(Ordering::Relaxed),
     };
     let heartbeat = GroupRequest::ConsumerHeartbeat(context.group_context(), Box::new(heartbeat));
     match intercept::ask_as_member(context, group_id, heartbeat).await {

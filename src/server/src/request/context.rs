@@ -77,6 +77,8 @@ pub struct ConnectionInfo {
     pub announced_node: AtomicBool,
     /// Whether the client has asked for a share session.
     pub shares: AtomicBool,
+    /// Whether a ConsumerGroupHeartbeat has succeeded on this connection.
+    pub has_heartbeat: AtomicBool,
     /// Software name and version from ApiVersions v3+.
     pub software: OnceLock<(String, String)>,
     /// The client id of its first request, shortened.
@@ -116,6 +118,7 @@ impl ConnectionInfo {
             follower: AtomicI32::new(-1),
             announced_node: false.into(),
             shares: false.into(),
+            has_heartbeat: false.into(),
             software: OnceLock::new(),
             client_id: OnceLock::new(),
             local: None,

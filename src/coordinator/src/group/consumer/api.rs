@@ -21,6 +21,8 @@ pub struct Heartbeat {
     pub assignor: Option<String>,
     /// The partitions that the member owns now.
     pub owned: Option<TopicPartitions>,
+    /// Whether the member may have missed its last response, even if it does not send all fields.
+    pub has_reconnected: bool,
 }
 
 impl Heartbeat {

@@ -69,7 +69,10 @@ impl ConsumerResult<'_> {
             0 => self.join_consumer(id, instance_id, Protocol::Heartbeat)?,
             _ => Arc::clone(self.group.member(id, instance_id)?),
         };
-        validate_member(&member, request)?;
+        // librdkafka's timeout for a heartbeat is the heartbeat interval. After it, the client reconnects and repeats the
+        // request unchanged. With a short interval, one slow response would fence it or leave partitions without a reader.
+        let is_retry = request.has_reconnected && self.config.consumer.membership.shortens_waits;
+        validate_member(&member, request, is_retry)?;
         let update = match updated_metadata(&member, sender, request) {
             Some(metadata) => self.update_subscription(&member, metadata)?,
             None => SubscriptionUpdate::default(),
@@ -95,18 +98,19 @@ impl ConsumerResult<'_> {
             member_id: id.clone(),
             member_epoch: current.epoch,
             heartbeat_interval_ms: self.heartbeat_interval_ms(id, awaits_regex),
-            assignment: (is_full_request || current.assigned != member.current.assigned)
+            assignment: (is_full_request || is_retry || current.assigned != member.current.assigned)
                 .then(|| current.assigned.list()),
             regexes_to_resolve,
         })
     }
 }
 
-fn validate_member(member: &ConsumerGroupMember, request: &Heartbeat) -> Result<(), ApiError> {
+fn validate_member(member: &ConsumerGroupMember, request: &Heartbeat, is_retry: bool) -> Result<(), ApiError> {
     let known = &member.current;
     let owned = request.owned.as_ref();
+    // A retry that omits its partitions has the same ones as when its epoch was raised, which needed all to be assigned.
     let owns_only_assigned = || {
-        owned.is_some_and(|owned| {
+        owned.map_or(is_retry, |owned| {
             owned.iter().all(|(topic_id, partitions)| {
                 known.assigned.has_topic(*topic_id)
                     && partitions.iter().all(|at| known.assigned.get(*topic_id, *at).is_some())

@@ -54,6 +54,22 @@ fn a_second_member_is_asked_back_until_it_has_its_partition() {
 }
 
 #[test]
+fn a_member_that_has_missed_a_response_gets_it_after_it_reconnects() {
+    let retry = |member, epoch| Heartbeat { has_reconnected: true, ..beat(member, epoch) };
+    let mut f = with_topics(1, 2);
+    send(&mut f, joining(0, 1));
+    send(&mut f, joining(1, 1));
+    f.advance(1_000);
+    assert_eq!([send(&mut f, beat(1, 2)).member_epoch, send(&mut f, retry(1, 2)).member_epoch], [3, 3]);
+    let kept = send(&mut f, beat(0, 2)).assignment.unwrap();
+    assert_eq!(send(&mut f, retry(0, 2)).assignment.as_ref(), Some(&kept));
+    assert_eq!(send(&mut f, beat(1, 3)).assignment, None, "a retry releases nothing");
+    send(&mut f, Heartbeat { owned: Some(kept), ..beat(0, 2) });
+    let assigned = send(&mut f, beat(1, 3)).assignment.unwrap();
+    assert_eq!((assigned.len(), send(&mut f, retry(1, 3)).assignment), (1, Some(assigned)));
+}
+
+#[test]
 fn the_members_of_a_large_group_are_asked_back_later() {
     let mut f = with_topics(1, 1);
     let intervals = Vec::from_iter((0..150).map(|member| send(&mut f, joining(member, 1)).heartbeat_interval_ms));
