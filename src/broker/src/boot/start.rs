@@ -415,7 +415,7 @@ fn log_start(options: &Options, config: &NodeConfig) {
         info!(target: "kafka.server.KafkaRaftServer", "Clients get the APIs and versions of Kafka {}", release.name);
     }
     if config.strictness().is_strict() {
-        info!(target: "kafka.server.KafkaRaftServer", "Strict mode is on: clients get Kafka's response where Ottla's is more lenient");
+        info!(target: "kafka.server.KafkaRaftServer", "Strict mode is on: clients get Kafka's waits and its known bugs");
     }
 }
 

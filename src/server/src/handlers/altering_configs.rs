@@ -79,7 +79,7 @@ async fn alter_at_controller(
     for alteration in alterations {
         let resource = &alteration.resource;
         match form {
-            // Strict mode could reject just one of the entries, and the controller would then see no duplicate.
+            // `admit` could reject just one of the entries, and the controller would then see no duplicate.
             _ if resource.resource_type == ConfigResource::TOPIC && repeated.contains(resource.name.as_str()) => {
                 if reported.insert(resource) {
                     returned.push((resource.clone(), invalid("Duplicate resource.")));

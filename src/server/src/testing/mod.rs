@@ -1,4 +1,4 @@
-//! The features for tests: strict mode, injected faults, `--chaos`, the diagnoses and seeds.
+//! The features for tests: injected faults, `--chaos`, the diagnoses and seeds.
 //!
 //! `intercept` stands between the handlers and these features. `chaos` carries out the faults of `--chaos`, [`eviction`]
 //! removes a group member, and `observe` shows requests to the diagnoses. [`state`] is what they keep in the node.
