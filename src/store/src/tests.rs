@@ -135,7 +135,7 @@ async fn custom_metadata_finds_a_segment_after_the_prefix_has_changed() {
 #[test]
 fn errors_for_invalid_settings_name_the_setting_and_hide_secrets() {
     let url = ("~storage.url", "s3://bucket");
-    let cases: [(&[(&str, &str)], &str); 10] = [
+    let cases: [(&[(&str, &str)], &str); 11] = [
         (
             &[("remote.log.storage.system.enable", "true")],
             "needs rsm.config.storage.backend.class, or rsm.config.storage.url",
@@ -146,6 +146,7 @@ fn errors_for_invalid_settings_name_the_setting_and_hide_secrets() {
         (&[url, ("~chunk.size", "0")], "chunk.size is 0: it must be a number from 1"),
         (&[url, ("~key.prefix", "a/../")], "cannot begin with a/../"),
         (&[url, ("~storage.s3.endpoint.url", "localhost:9000")], "has to begin with http://"),
+        (&[url, ("~storage.s3.endpoint.url", "http://store.invalid:port")], "be a valid URL"),
         (&[("~storage.url", "s3://key:secret@bucket")], "a URL with a login"),
         (&[("~storage.url", "/data")], "storage.url is /data, but must be s3://"),
         (&[("~storage.url", "az://container")], "az://container cannot be used"),

@@ -331,9 +331,17 @@ mod tests {
         let keys = |id: &str| format!("aws_access_key_id = {id}\naws_secret_access_key = s\n");
         let own = format!("[default]\n{}", keys("own"));
         assert_eq!(outcome(&format!("\u{feff}{own}")), "own");
-        for (text, line) in [(format!("{own}[other\n{}", keys("other")), 4), (own.replace(" =", ":"), 2)] {
+        assert_eq!(outcome(&own.replace("own\n", "own\n  # a note\n")), "own");
+        for (text, line) in [
+            (format!("{own}[other\n{}", keys("other")), 4),
+            (own.replace(" =", ":"), 2),
+            (format!("{own} [other]\n{}", keys("other")), 4),
+            (format!("{own}region = a\n  role_arn = role\n"), 5),
+            (own.replace("]\n", "]\nregion = a\n").replace("aws_", "  aws_"), 3),
+            (own.replace("[default]", "[profile default]"), 2),
+        ] {
             let why = outcome(&text);
-            assert!(why.starts_with("Err(") && why.contains(&format!("on line {line}: ")), "{why}");
+            assert!(why.starts_with("Err(") && why.contains(&format!(": line {line}")), "{why}");
         }
         assert!(outcome("[default]\naws_access_key_id =\n").contains("it needs both"));
         assert_eq!(["\r", "\r\n"].map(|line_end| outcome(&own.replace('\n', line_end))), ["own"; 2]);

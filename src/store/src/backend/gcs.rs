@@ -47,6 +47,10 @@ pub(super) fn build(
         (None, Some(source)) if json["access_token"].is_string() => {
             builder = builder.with_credentials(Arc::new(source));
         }
+        // `object_store` would not follow a byte-order mark in the file.
+        (Some("service_account"), Some(Source::File(_))) => {
+            builder = builder.with_service_account_key(json.to_string())
+        }
         (Some("authorized_user"), _) if !values.contains_key("credentials.json") => {
             names.push(("credentials.path", "google_application_credentials"));
         }

@@ -24,6 +24,8 @@ const BEFORE_KEYS: [&str; 4] = ["role_arn", "sso_session", "sso_start_url", "cre
 const PARTIAL: [&str; 3] = ["sso_account_id", "sso_role_name", "web_identity_token_file"];
 /// The settings of an access key.
 const OF_KEYS: [&str; 3] = ["aws_access_key_id", "aws_secret_access_key", "aws_session_token"];
+/// The other settings that choose an identity.
+const OF_OTHER_LOGINS: [&str; 2] = ["source_profile", "login_session"];
 
 #[derive(Clone, Debug)]
 pub(super) struct Profile {
@@ -84,7 +86,11 @@ impl Profile {
 
     /// Returns a setting, even if the profile has no usable credentials.
     pub(super) fn get(&self, key: &str) -> Option<String> {
-        value(&self.sections().ok()?, key)
+        let sections = self.sections();
+        if let Err(why @ CredentialError::InvalidProfileFile { .. }) = &sections {
+            tracing::warn!("The AWS profile {} is not used for {key}. Correct {why}.", self.name);
+        }
+        value(&sections.ok()?, key)
     }
 
     /// Returns the credentials, or `None` if the profile has none or is a missing default profile.
@@ -146,24 +152,55 @@ impl Profile {
         let mut sections = Vec::new();
         for ((text, kind), file) in self.texts()?.into_iter().zip(kinds).zip(&self.files) {
             let Some(File { path, .. }) = file else { continue };
-            let files = EnvConfigFiles::builder().with_contents(kind, text).build();
+            let invalid = |why| CredentialError::InvalidProfileFile { path: path.clone(), why };
+            let files = EnvConfigFiles::builder().with_contents(kind, &text).build();
             let load = || profile::load(&Default::default(), &Default::default(), &files, None).now_or_never();
             // The library's warnings quote the file, which has secrets. Its errors do not.
             let loaded = tracing::dispatcher::with_default(&tracing::Dispatch::none(), load);
             let all = loaded.expect("text in memory is parsed without waiting").map_err(|error| {
                 let why = error.source().unwrap_or(&error).to_string();
-                let why = Vec::from_iter(why.split_whitespace()).join(" ");
-                CredentialError::InvalidProfileFile { path: path.clone(), why }
+                // The library names the file, which has no name for it.
+                let why = why.split_once(" on line ").map_or(why.clone(), |(_, rest)| format!("line {rest}"));
+                invalid(Vec::from_iter(why.split_whitespace()).join(" "))
             })?;
-            sections.extend(all.get_profile(&self.name).cloned());
+            let section = all.get_profile(&self.name);
+            self.reject_hidden_identity(&text, section).map_err(invalid)?;
+            sections.extend(section.cloned());
         }
         Ok(sections)
     }
+
+    /// The library silently skips a section with the wrong kind of header, and appends an indented line to the value
+    /// above it. Either could select another identity. `parsed` is what it has made of this profile.
+    fn reject_hidden_identity(&self, text: &str, parsed: Option<&Section>) -> Result<(), String> {
+        let keys = [&BEFORE_KEYS[..], &PARTIAL, &OF_KEYS, &OF_OTHER_LOGINS].concat();
+        let mut is_own = false;
+        for (line, number) in text.lines().zip(1..) {
+            let header = line.trim_start().strip_prefix('[').and_then(|rest| rest.split_once(']'));
+            if let Some((header, _)) = header {
+                is_own = header.trim().trim_start_matches("profile ").trim() == self.name;
+            }
+            let key = line.split(['=', ':']).next().unwrap_or_default().trim().to_ascii_lowercase();
+            let is_of_identity = is_own && keys.contains(&&*key);
+            if (is_of_identity || header.is_some()) && line.starts_with([' ', '\t']) {
+                return Err(format!("line {number} would continue the setting above it: remove its indentation"));
+            }
+            if is_of_identity && parsed.and_then(|section| section.get(&key)).is_none() {
+                return Err(format!(
+                    "line {number} would be ignored: give the profile one section, which is [profile NAME] in the \
+                     config file, and [NAME] in the credentials file"
+                ));
+            }
+        }
+        Ok(())
+    }
 }
 
-/// Returns a setting that is not empty. The credentials file overrides the config file.
+/// Returns a setting that is not empty, without any indented comment below it. The credentials file overrides the
+/// config file.
 fn value(sections: &[Section], key: &str) -> Option<String> {
-    sections.iter().rev().find_map(|section| section.get(key).filter(|value| !value.is_empty())).map(str::to_owned)
+    let mut values = sections.iter().rev().filter_map(|section| section.get(key)?.lines().next());
+    values.find(|value| !value.is_empty()).map(str::to_owned)
 }
 
 /// The files are read for each request, because other programs renew the keys in them.

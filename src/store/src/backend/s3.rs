@@ -48,14 +48,16 @@ pub(super) fn build(
         builder = builder.with_checksum_algorithm(Checksum::SHA256);
     }
     if let Some(endpoint) = endpoint.or_else(|| unusual_endpoint(&builder)) {
-        let Some((scheme @ ("http" | "https"), host)) = endpoint.split_once("://") else {
-            let endpoint = ottla_config::secrets::shown_address(&endpoint);
-            return Err(ConfigError(format!(
-                "the endpoint of S3 is {endpoint}: it has to begin with http:// or https://"
-            )));
+        let invalid = |why: &str| {
+            ConfigError(format!("the endpoint of S3 is {}: {why}", ottla_config::secrets::shown_address(&endpoint)))
         };
-        let url = if has_paths { endpoint.clone() } else { format!("{scheme}://{bucket}.{host}") };
-        builder = builder.with_config(AmazonS3ConfigKey::S3Endpoint, url);
+        let url = Url::parse(&endpoint).ok().filter(|url| ["http", "https"].contains(&url.scheme()));
+        let mut url = url.ok_or_else(|| invalid("it has to begin with http:// or https://, and be a valid URL"))?;
+        if !has_paths {
+            url.set_host(Some(&format!("{bucket}.{}", url.host_str().unwrap_or_default())))
+                .map_err(|_| invalid("the bucket cannot be part of its host. Enable path-style access"))?;
+        }
+        builder = builder.with_config(AmazonS3ConfigKey::S3Endpoint, url.as_str().trim_end_matches('/'));
     }
     let builder = builder.with_bucket_name(bucket).with_virtual_hosted_style_request(!has_paths);
     // Not every S3-compatible store supports bulk deletion.

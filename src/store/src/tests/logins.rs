@@ -57,6 +57,21 @@ async fn a_connection_string_of_azure_may_have_only_an_endpoint_and_a_signature(
 }
 
 #[tokio::test]
+async fn the_key_file_of_a_service_account_may_have_a_byte_order_mark() {
+    let (server, file) = (Server::start(|_| Reply::Usual), tempfile::NamedTempFile::new().unwrap());
+    let key = json!({
+        "type": "service_account", "private_key": "", "private_key_id": "", "client_email": "", "disable_oauth": true,
+    });
+    std::fs::write(file.path(), format!("\u{feff}{key}")).unwrap();
+    let keys = [
+        ("~storage.url", "gs://bucket"),
+        ("~storage.gcs.endpoint.url", &server.url),
+        ("~storage.gcs.credentials.path", file.path().to_str().unwrap()),
+    ];
+    assert!(probe(&store(&keys, &[]), &server).await.line.contains("/bucket/"));
+}
+
+#[tokio::test]
 async fn gcs_takes_a_bare_token_and_exchanges_a_federated_one() {
     let server = Server::start(|seen| match seen.line.as_str() {
         "GET /subject" if seen.header("metadata") == "True" => Reply::With(200, r#"{"value": "of/another"}"#),
