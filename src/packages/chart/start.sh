@@ -51,9 +51,13 @@ write_users() {
     echo "$PLAIN required username=\"$NODES_USER\" password=$REPLY user_$NODES_USER=$REPLY;" >"$RUN/nodes.jaas"
 }
 
-# The password in a file as a string of JAAS, in REPLY. Line ends at the end of the file are no part of it.
+# The password in a file as a string of JAAS, in REPLY. A byte-order mark and final line feeds are no part of it.
 quote_password() {
+    if IFS= read -r -d '' REPLY <"$1"; then
+        refuse "The key ${1##*/} in the Secret of sasl.secretName has a NUL byte, as in UTF-16. Save it as UTF-8."
+    fi
     REPLY=$(<"$1")
+    REPLY=${REPLY#$'\xef\xbb\xbf'}
     [[ -n $REPLY ]] || refuse "The key ${1##*/} in the Secret of sasl.secretName is empty, and has to be a password."
     REPLY=${REPLY//\\/\\\\}
     REPLY=${REPLY//\"/\\\"}

@@ -64,6 +64,27 @@ def test_only_lines_that_protect_access_or_data_count(case: Case) -> None:
     container.run("KAFKA_LOG_RETENTION_MS=1").expect_success()
 
 
+def test_a_byte_order_mark_hides_no_setting(case: Case) -> None:
+    container = Container(case)
+    container.write(MOUNTED, "\ufeffbroker.rack=zürich\n")
+    assert container.run(*KRAFT).setting("broker.rack") == r"z\u00fcrich"
+    container.write(MOUNTED, "\ufefflisteners=SSL://:9092\n")
+    container.run(*KRAFT).expect_rejection("every listener is PLAINTEXT")
+    container.path(MOUNTED).write_text("broker.rack=a\n", encoding="utf-16")
+    container.run(*KRAFT).expect_rejection(f"{MOUNTED} has a NUL byte")
+    container.path(MOUNTED).unlink()
+    container.write("/etc/kafka/server.properties", "\ufefflog.dirs=/data\n")
+    container.run().expect_rejection("is not read, and its line 1")
+
+
+def test_a_byte_order_mark_is_no_part_of_a_password(case: Case) -> None:
+    container = Container(case)
+    container.write("/etc/kafka/secrets/password", "\ufeffsecret\n")
+    container.write(MOUNTED, "num.partitions=2\n")
+    container.run(*KRAFT, "KAFKA_SSL_KEY_CREDENTIALS=password").expect_success()
+    assert "\nssl.key.password=secret\n" in container.path(WRITTEN).read_text()
+
+
 def test_a_mounted_file_is_not_overwritten(case: Case) -> None:
     container = Container(case)
     container.write(WRITTEN, "num.partitions=2")

@@ -13,7 +13,8 @@ take_guards() {
         key=$name value=${!name}
         if [[ $name == *_FILE && $name != KAFKA_TLS_TRUSTSTORE_FILE ]]; then
             [[ -f $value && -r $value ]] || refuse "$name names $value, which is not a file that user $EUID can read."
-            key=${name%_FILE} value=$(<"$value")
+            read_text "$value"
+            key=${name%_FILE} value=$REPLY
         fi
         case $key in
             KAFKA_BROKER_USER) key=KAFKA_CLIENT_USERS ;;
@@ -249,8 +250,8 @@ add_tls() {
         PEM)
             expect_certificates "$certs"/kafka.keystore.{key,pem} "$trusted"
             unset 'settings[ssl.keystore.location]'
-            escape "$(<"$certs/kafka.keystore.key")" && settings[ssl.keystore.key]=$REPLY
-            escape "$(<"$certs/kafka.keystore.pem")" && settings[ssl.keystore.certificate.chain]=$REPLY
+            read_text "$certs/kafka.keystore.key" && escape "$REPLY" && settings[ssl.keystore.key]=$REPLY
+            read_text "$certs/kafka.keystore.pem" && escape "$REPLY" && settings[ssl.keystore.certificate.chain]=$REPLY
             ;;
         *) refuse "KAFKA_TLS_TYPE is $type, but must be JKS or PEM." ;;
     esac

@@ -10,6 +10,7 @@ GENERATED_MARK="# Written by the image at each startup."
 DEVELOPMENT_MARK="# Nobody gave this node its roles, so it starts with OTTLA_DEVELOPMENT=true."
 # While `zookeeper-mode` runs: its process id and its properties file.
 ZOOKEEPER_MODE_FILE=/dev/shm/ottla.zookeeper-mode
+UTF8_MARK=$'\xef\xbb\xbf'
 
 refuse() {
     printf '%s\n' "$*" >&2
@@ -18,6 +19,15 @@ refuse() {
 
 warn() {
     printf 'WARNING: %s\n' "$*" >&2
+}
+
+# read_text FILE: a user's file in REPLY, without a byte-order mark or final line feeds. Bash cannot decode UTF-16.
+read_text() {
+    if IFS= read -r -d '' REPLY <"$1"; then
+        refuse "$1 has a NUL byte, so it is binary or UTF-16, which the image does not read. Save it as UTF-8."
+    fi
+    REPLY=$(<"$1")
+    REPLY=${REPLY#"$UTF8_MARK"}
 }
 
 # become PROGRAM [ARGUMENT]…: `exec`, for a program that runs long. With another entry point than the image's, this
@@ -129,6 +139,6 @@ property() {
     # As in a properties file, a backslash escapes a character or continues the line.
     # shellcheck disable=SC2162
     while IFS=$'=: \t\r' read key value || [[ -n $key ]]; do
-        if [[ $key == "$2" ]]; then REPLY=$value; fi
+        if [[ ${key#"$UTF8_MARK"} == "$2" ]]; then REPLY=$value; fi
     done <"$1"
 }

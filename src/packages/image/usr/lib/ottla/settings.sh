@@ -74,7 +74,7 @@ read_secrets() {
         [[ -f $file && -r $file ]] || refuse "$name names $file, which is not a file that user $EUID can read."
         case $name in
             *_FILENAME) export "${name%_*}_LOCATION=$file" ;;
-            *) export "${name%_*}_PASSWORD=$(<"$file")" ;;
+            *) read_text "$file" && export "${name%_*}_PASSWORD=$REPLY" ;;
         esac
     done
 }
@@ -82,12 +82,15 @@ read_secrets() {
 # write_properties FILE [MOUNTED [FUNCTION]]: the mounted file or the image's defaults, and then the variables.
 # FUNCTION may add to `settings`. Functions below work on `settings` and `text` too.
 write_properties() {
-    local mounted=${2:-$MOUNTED_FILE} text='' key is_development=${has_default_roles-}
+    local mounted=${2:-$MOUNTED_FILE} text='' mark='' key is_development=${has_default_roles-}
     local -A settings=()
     read_variables
     if [[ -e $mounted ]]; then
         [[ -f $mounted && -r $mounted ]] || refuse "$mounted is not a file that user $EUID can read."
-        text=$(<"$mounted")$'\n\n'
+        read_text "$mounted"
+        text=$REPLY$'\n\n'
+        # The mark makes the node read UTF-8 instead of Latin-1.
+        if [[ $(<"$mounted") == "$UTF8_MARK"* ]]; then mark=$UTF8_MARK; fi
     fi
     "${3:-add_wurstmeister_settings}"
     rename_token_key
@@ -106,7 +109,7 @@ write_properties() {
     if [[ $1 -ef $WRITTEN_FILE ]] && is_mount_point "$WRITTEN_FILE"; then
         refuse "Your $WRITTEN_FILE is not read, and would be overwritten. Mount it at $MOUNTED_FILE instead, or remove it."
     fi
-    printf '%s\n' "$text$GENERATED_MARK" ${is_development:+"$DEVELOPMENT_MARK"} >"$1" || refuse "$1 file not writable"
+    printf '%s\n' "$mark$text$GENERATED_MARK" ${is_development:+"$DEVELOPMENT_MARK"} >"$1" || refuse "$1 file not writable"
     reject_unused_security "$1" "$mounted"
 }
 

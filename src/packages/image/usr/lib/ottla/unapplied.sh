@@ -22,8 +22,9 @@ reject_unread_file() {
     [[ -f $1 ]] || return 0
     [[ -r $1 ]] || refuse "User $EUID cannot read $1, which may have security settings. Remove the file."
     if [[ $1 == "$WRITTEN_FILE" || $1 == /opt/bitnami/kafka/config/server.properties ]] && is_generated "$1"; then return; fi
+    read_text "$1"
     while IFS=$' \t\r' read -r line || [[ -n $line ]]; do
-        number=$((number + 1))
+        number=$((number + 1)) line=${line#"$UTF8_MARK"}
         if [[ $line != [\#!]* ]] && is_protective "$line" && ! is_applied "$line" "${2-}"; then
             refuse "$1 is not read, and its line $number concerns security or how data is kept." \
                 "Move its settings into variables, and remove the file." \
