@@ -73,7 +73,10 @@ def test_a_public_ca_is_trusted_beside_the_private_one_of_kafka(stage):
     url, seen = front(stage, "https")
     other_ca = str(certificates(stage)[0] / "ca.pem")
     private = {"ssl.truststore.type": "PEM", "ssl.truststore.location": other_ca}
-    public = {"SSL_CERT_FILE": str(stores.usual().folder / "ca.crt")}
+    # As PowerShell's `>` writes it.
+    authority = stage.directory() / "ca.crt"
+    authority.write_text((stores.usual().folder / "ca.crt").read_text(), encoding="utf-16")
+    public = {"SSL_CERT_FILE": str(authority)}
     assert "schema.registry.ssl.truststore.location" in copy(stage, url, private, 1, SSL_CERT_FILE=other_ca)
     pinned = private | {"schema.registry.ssl.truststore.location": other_ca}
     assert "UnknownIssuer" in copy(stage, url, pinned, 1, **public)

@@ -2,6 +2,7 @@
 //!
 //! Reads run on the blocking pool, so that batches are sent while the tool waits for input.
 
+use ottla_base::text::{Decoder, NotText};
 use std::io::{self, BufRead};
 use std::ops::Range;
 
@@ -17,9 +18,18 @@ pub(super) struct Lines {
     searched: usize,
     follows_return: bool,
     is_at_end: bool,
+    /// Without it, the lines are the bytes of the input.
+    decoder: Option<Decoder>,
+    /// How many lines have been returned.
+    count: usize,
 }
 
 impl Lines {
+    /// For input that a user has saved as text, which may have a byte-order mark.
+    pub(super) fn of_text() -> Lines {
+        Lines { decoder: Some(Decoder::default()), ..Lines::default() }
+    }
+
     pub(super) async fn next(&mut self) -> io::Result<Option<&[u8]>> {
         loop {
             let line = self.split_line();
@@ -29,15 +39,24 @@ impl Lines {
             if self.searched > LINE_BYTES_MAX {
                 return Err(io::Error::other(format!("A line is longer than {LINE_BYTES_MAX} bytes.")));
             }
-            self.add(&tokio::task::spawn_blocking(read_some).await??);
+            self.add(&tokio::task::spawn_blocking(read_some).await??)?;
         }
     }
 
     /// Appends input. An empty slice marks the end of the input.
-    fn add(&mut self, bytes: &[u8]) {
+    fn add(&mut self, bytes: &[u8]) -> Result<(), NotText> {
         self.buffer.drain(..std::mem::take(&mut self.start));
-        self.buffer.extend_from_slice(bytes);
         self.is_at_end = bytes.is_empty();
+        let Some(decoder) = &mut self.decoder else {
+            self.buffer.extend_from_slice(bytes);
+            return Ok(());
+        };
+        let mut text = String::new();
+        let decoded =
+            if self.is_at_end { std::mem::take(decoder).finish(&mut text) } else { decoder.append(bytes, &mut text) };
+        self.buffer.extend_from_slice(text.as_bytes());
+        let counted_lines = self.count - usize::from(self.follows_return && text.starts_with('\n'));
+        decoded.map_err(|error| NotText { line: counted_lines + error.line, ..error })
     }
 
     fn split_line(&mut self) -> Option<Range<usize>> {
@@ -53,6 +72,7 @@ impl Lines {
             }
         };
         (self.start, self.searched, self.follows_return) = (start + length + 1, 0, rest.get(length) == Some(&b'\r'));
+        self.count += 1;
         Some(start..start + length)
     }
 }
@@ -71,7 +91,7 @@ mod tests {
             for size in 1..=input.len() {
                 let (mut lines, mut seen) = (Lines::default(), Vec::new());
                 for piece in input.as_bytes().chunks(size).chain([&[][..]]) {
-                    lines.add(piece);
+                    lines.add(piece).unwrap();
                     while let Some(line) = lines.split_line() {
                         seen.push(String::from_utf8(lines.buffer[line].to_vec()).unwrap());
                     }
@@ -79,5 +99,17 @@ mod tests {
                 assert_eq!(seen, ["a", "", "bb", "", "c", "last"], "{input:?} in pieces of {size}");
             }
         }
+    }
+
+    #[test]
+    fn text_follows_its_mark_and_an_error_names_its_line() {
+        let input = b"\xff\xfea\0\r\0\n\0\xfc\0\r\0\n\0\0\0";
+        let (mut lines, mut seen) = (Lines::of_text(), Vec::new());
+        for piece in input[..12].chunks(1) {
+            lines.add(piece).unwrap();
+            seen.extend(lines.split_line().map(|line| lines.buffer[line].to_vec()));
+        }
+        assert_eq!(seen, ["a", "ü"].map(str::as_bytes));
+        assert_eq!(lines.add(&input[12..]).unwrap_err().line, 3);
     }
 }

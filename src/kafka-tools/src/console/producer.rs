@@ -2,11 +2,9 @@
 //!
 //! As in Kafka's tool, a failed record is logged, and affects the exit code only with `--sync`.
 
-use std::borrow::Cow;
 use std::io::{self, IsTerminal};
 use std::sync::{Arc, OnceLock};
 
-use ottla_base::text;
 use ottla_client::producer::{Delivery, Producer, Record};
 use ottla_client::{Error, Properties};
 
@@ -124,20 +122,16 @@ async fn send_lines(
     mut serializers: Option<Serializers>,
     first_failure: Option<&OnceLock<Error>>,
 ) -> Outcome {
-    let (mut lines, prompts) = (Lines::default(), io::stdin().is_terminal() && io::stdout().is_terminal());
+    // JSON is text that a user saved. Other lines are sent as Kafka's tool sends them.
+    let mut lines = if serializers.is_some() { Lines::of_text() } else { Lines::default() };
+    let prompts = io::stdin().is_terminal() && io::stdout().is_terminal();
     loop {
         if prompts {
             out!(">");
         }
         let line = lines.next().await.map_err(|error| Exception::of_file("standard input", &error))?;
         let Some(line) = line else { return Ok(()) };
-        // JSON is text that a user saved. Other lines are sent as Kafka's tool sends them.
-        let line: &str = &match serializers {
-            Some(_) => Cow::Owned(text::decode(line).map_err(|error| {
-                Exception::of_file("standard input", &io::Error::other(format!("a line {}", error.cause)))
-            })?),
-            None => String::from_utf8_lossy(line),
-        };
+        let line: &str = &String::from_utf8_lossy(line);
         // Skip blank lines. They are not valid JSON, but many files end with one.
         if serializers.is_some() && line.trim().is_empty() && reader.unless_null(line).is_some() {
             continue;

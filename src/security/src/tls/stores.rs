@@ -163,9 +163,9 @@ fn system_authorities() -> Vec<CertificateDer<'static>> {
         Err(error) => errors += &format!("; the system's certificate store: {error}"),
     }
     for path in ottla_os::authorities::pem_files() {
-        let read: Vec<_> =
-            CertificateDer::pem_file_iter(&path).map_or_else(|error| vec![Err(error)], Iterator::collect);
-        for certificate in read {
+        let text = std::fs::read(&path).and_then(|bytes| Ok(ottla_base::text::decode_or_latin1(&bytes)?));
+        let text = text.inspect_err(|error| errors += &format!("; {}: {error}", path.display())).unwrap_or_default();
+        for certificate in CertificateDer::pem_slice_iter(text.as_bytes()) {
             match certificate {
                 Ok(certificate) => found.push(certificate),
                 Err(error) => errors += &format!("; {}: {error}", path.display()),

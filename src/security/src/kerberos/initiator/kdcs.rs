@@ -12,7 +12,7 @@ use crate::kerberos::errors::ErrorCode;
 use crate::kerberos::messages::{AsRep, KrbError, TgsRep};
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::time::Duration;
 
 const PORT: u16 = 88;
@@ -141,8 +141,12 @@ fn ask_at(address: SocketAddr, transport: Transport, request: &[u8], limit: Dura
     }
 }
 
-/// Splits the address of a KDC, which is `HOST[:PORT]`. Heimdal's prefixes `tcp/` and `udp/` are ignored.
+/// Splits the address of a KDC, which is `HOST[:PORT]` or, as in Java, a bare IPv6 address. Heimdal's prefixes `tcp/`
+/// and `udp/` are ignored.
 pub(super) fn host_and_port(kdc: &str) -> Option<(String, u16)> {
     let kdc = kdc.strip_prefix("tcp/").or(kdc.strip_prefix("udp/")).unwrap_or(kdc);
+    if kdc.parse::<Ipv6Addr>().is_ok() {
+        return Some((kdc.to_owned(), PORT));
+    }
     ottla_config::address::host_with_optional_port(kdc).map(|(host, port)| (host, port.unwrap_or(PORT)))
 }

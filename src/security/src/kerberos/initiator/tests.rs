@@ -624,6 +624,7 @@ fn host_names_are_canonicalized_as_in_java() {
     for (kdc, host, port) in [("k", "k", 88), ("tcp/k:1", "k", 1), ("[::1]:2", "::1", 2), ("[::1]", "::1", 88)] {
         assert_eq!(host_and_port(kdc), Some((host.into(), port)));
     }
+    assert_eq!(host_and_port("fd00::1:2"), Some(("fd00::1:2".into(), 88)));
     assert_eq!([host_and_port("https://k:443/KdcProxy"), host_and_port("https://k")], [None, None]);
 }
 
