@@ -177,7 +177,7 @@ fn a_signed_token_needs_its_key_its_audience_its_issuer_and_its_time() {
     let server = Server::new(&keys).unwrap();
     let is_accepted = |key: &EcdsaKeyPair, field: &str, value: Value| {
         let now_s = NOW_MS / 1000;
-        let mut all = json!({"alg": "ES256", "kid": "k", "sub": "carol", "aud": ["kafka"], "iss": "idp", "iat": now_s, "exp": now_s + 9});
+        let mut all = json!({"alg": "ES256", "kid": "k", "sub": "carol", "aud": ["kafka"], "iss": "idp", "iat": now_s - 60, "exp": now_s + 9});
         all[field] = value;
         let signed = format!("{0}.{0}", encode(all.to_string().as_bytes()));
         let signature = if all["alg"] == "none" {
