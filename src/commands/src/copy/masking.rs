@@ -184,6 +184,13 @@ impl Masking {
             )
         }));
         let names = self.names.stayed();
+        lines.extend((!names.is_empty()).then(|| {
+            format!(
+                "In masked JSON, {} stayed, which many records have. Check in {DETAILS_FILE} that none is a \
+                 person's.",
+                counted(names.len(), "name")
+            )
+        }));
         details.extend(
             (!names.is_empty()).then(|| format!("Names that stayed, as fields of many records: {}", names.join(", "))),
         );
@@ -283,10 +290,10 @@ fn summary_of_all(report: &Report<'_>) -> Vec<String> {
     lines.extend(
         report.with_kept_values().map(|topics| format!("  Kept as a whole: the values without fields in {topics}")),
     );
-    lines.push(format!(
-        "  Also readable: schemas, the records' timestamps, and the names of topics, groups, headers and fields (for \
-         those in JSON, see {DETAILS_FILE})"
-    ));
+    lines.push(
+        "  Also readable: schemas, the records' timestamps, and the names of topics, groups, headers and fields"
+            .to_owned(),
+    );
     lines
 }
 

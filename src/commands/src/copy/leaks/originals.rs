@@ -165,13 +165,22 @@ impl Originals {
 
     /// Returns the kind and the hash of a value in lower case, if it was masked and is not common.
     pub(super) fn get(&self, value: &[u8]) -> Option<(Kind, u64)> {
+        self.find(value).and_then(|(kind, hash, is_common)| (!is_common).then_some((kind, hash)))
+    }
+
+    /// Returns the hash of a value in lower case, if it was masked and is common.
+    pub(super) fn get_common(&self, value: &[u8]) -> Option<u64> {
+        self.find(value).and_then(|(_, hash, is_common)| is_common.then_some(hash))
+    }
+
+    fn find(&self, value: &[u8]) -> Option<(Kind, u64, bool)> {
         let key = self.key(value)?;
         let entry = self.entries.get(&key)?;
         let (kind, source) = (entry.kind?, &self.sources[usize::from(entry.source)]);
         // A placeholder such as "Walk-in Customer" is far more frequent than the other values of its field.
         let is_frequent = u64::from(entry.count) * source.distinct_texts >= 20 * source.texts;
         let is_common = matches!(kind, Kind::Phrase | Kind::Word) && (is_frequent || source.is_categorical());
-        (!is_common).then_some((kind, u64::from_be_bytes(key)))
+        Some((kind, u64::from_be_bytes(key), is_common))
     }
 
     /// Tries eight ids that differ from `id` in one of the last two digits, and returns the hashes of the masked ones.

@@ -192,7 +192,7 @@ impl Rewriter for Scan<'_> {
         let name = names.last().copied().unwrap_or_default();
         self.starts.push(self.names.len());
         self.names += name;
-        self.search(|search| search.text(name));
+        self.search(|search| search.name(name));
     }
 
     fn leave(&mut self) {

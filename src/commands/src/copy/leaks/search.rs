@@ -30,6 +30,15 @@ impl Search<'_> {
         }
     }
 
+    /// Searches a name. The few users of a team recur as often as the symbols of an enum, so common values count too.
+    pub(crate) fn name(&mut self, name: &str) {
+        self.text(name);
+        let may_match = !name.is_ascii() || self.originals.lengths(name.as_bytes()).next().is_some();
+        if may_match && let Some(hash) = self.originals.get_common(name.to_lowercase().as_bytes()) {
+            (self.found)(Clue::Word(hash));
+        }
+    }
+
     pub(crate) fn text(&mut self, text: &str) {
         if text.len() < WORD_BYTES_MIN {
             return;

@@ -80,9 +80,10 @@ pub(crate) struct Census {
     nodes: Vec<Node>,
     /// The nodes of the current path. One is `None` if there was no space for it.
     path: Vec<Option<usize>>,
-    /// Hashes of the current record's position and key.
+    /// Hashes of the current record's position and key, and of the key, value or header that is being walked.
     record: u64,
     key: u64,
+    content: u64,
     embedded: usize,
 }
 
@@ -90,12 +91,14 @@ pub(crate) struct Census {
 struct Node {
     name: Box<str>,
     children: BTreeMap<u64, usize>,
-    /// The records that have this as a name which no schema declares.
+    /// The records that have this as a name which no schema declares, marked with their keys.
     named: Records,
-    /// The records that have such names directly below this one.
+    /// The records that have such names directly below this one, marked with their contents.
     as_object: Records,
     /// A bit for each type of value that it has had.
     types: u8,
+    /// The lowest hash of its strings. Names that have the same set of strings have the same one.
+    lowest: Option<u64>,
     /// Whether a child is missing for lack of space.
     is_truncated: bool,
 }
@@ -110,14 +113,14 @@ struct Records {
     last: u64,
     /// Equal sets of records have equal sums of their hashes.
     sum: u64,
-    key: u64,
-    has_several_keys: bool,
+    mark: u64,
+    has_several_marks: bool,
 }
 
 impl Records {
-    fn add(&mut self, record: u64, key: u64) {
+    fn add(&mut self, record: u64, mark: u64) {
         if self.count == 0 || self.last != record {
-            *self = self.and(Records { count: 1, last: record, sum: record, key, has_several_keys: false });
+            *self = self.and(Records { count: 1, last: record, sum: record, mark, has_several_marks: false });
         }
     }
 
@@ -128,7 +131,7 @@ impl Records {
         Records {
             count: self.count + other.count,
             sum: self.sum.wrapping_add(other.sum),
-            has_several_keys: self.has_several_keys || other.has_several_keys || self.key != other.key,
+            has_several_marks: self.has_several_marks || other.has_several_marks || self.mark != other.mark,
             ..other
         }
     }
@@ -140,11 +143,12 @@ struct Member {
     nodes: Vec<usize>,
     records: Records,
     types: u8,
+    lowest: Option<u64>,
 }
 
 impl Default for Census {
     fn default() -> Census {
-        Census { nodes: vec![Node::default()], path: Vec::new(), record: 0, key: 0, embedded: 0 }
+        Census { nodes: vec![Node::default()], path: Vec::new(), record: 0, key: 0, content: 0, embedded: 0 }
     }
 }
 
@@ -163,7 +167,7 @@ impl Census {
 
     fn part(&mut self, root: &str, part: Option<Part<'_>>) {
         let Some(Part { bytes, encoding }) = part else { return };
-        self.path = vec![Some(0)];
+        (self.path, self.content) = (vec![Some(0)], xxh3_64(bytes));
         self.enter(&[root]);
         // What cannot be read has no names. Masking deals with it.
         match encoding {
@@ -221,15 +225,17 @@ impl Census {
     fn object(&self, nodes: &[usize], is_root: bool) -> (Object, Vec<Member>) {
         let (mut object, mut members) = (Object { is_root, ..Object::default() }, BTreeMap::<u64, Member>::new());
         for node in nodes.iter().map(|index| &self.nodes[*index]) {
-            object.records += node.as_object.count;
+            object.records = object.records.and(node.as_object);
             object.is_truncated |= node.is_truncated;
             for (hash, index) in &node.children {
                 let (member, child) = (members.entry(*hash).or_default(), &self.nodes[*index]);
                 member.nodes.push(*index);
                 (member.records, member.types) = (member.records.and(child.named), member.types | child.types);
+                member.lowest = member.lowest.into_iter().chain(child.lowest).min();
             }
         }
-        for member in members.values().filter(|it| it.records.count > 0) {
+        let undeclared = Vec::from_iter(members.values().filter(|it| it.records.count > 0));
+        for member in &undeclared {
             if object.is_usual(member) {
                 object.usual += 1;
             } else {
@@ -237,6 +243,7 @@ impl Census {
                 object.groups.entry(member.records.sum).or_default().push(member.types);
             }
         }
+        object.is_map = !is_root && object.has_only_entries(&undeclared);
         (object, members.into_values().collect())
     }
 }
@@ -247,7 +254,8 @@ struct Object {
     /// Whether it is an entire key, value or header.
     is_root: bool,
     is_truncated: bool,
-    records: u64,
+    is_map: bool,
+    records: Records,
     /// The number of names that nearly all of these records have, and that of the other names.
     usual: usize,
     others: usize,
@@ -257,14 +265,26 @@ struct Object {
 
 impl Object {
     fn is_usual(&self, member: &Member) -> bool {
-        10 * member.records.count >= 9 * self.records
+        10 * member.records.count >= 9 * self.records.count
+    }
+
+    /// Whether even its usual names are data. The values of a map have one type, and either recur under several names,
+    /// as roles do, or are under very many.
+    fn has_only_entries(&self, members: &[&Member]) -> bool {
+        let mut by_lowest = BTreeMap::<u64, usize>::new();
+        members.iter().filter_map(|it| it.lowest).for_each(|it| *by_lowest.entry(it).or_default() += 1);
+        let sharing: usize = by_lowest.into_values().filter(|count| *count > 1).sum();
+        let has_one_type = |bit: u8| members.iter().all(|it| it.types == 0 || it.types & bit != 0);
+        [STRING, LITERAL, OBJECT].into_iter().any(has_one_type)
+            && ((sharing >= 3 && 2 * sharing >= members.len()) || self.others > 10 * self.usual)
     }
 
     fn has_field(&self, member: &Member) -> bool {
-        let Records { count, sum, has_several_keys, .. } = member.records;
+        let Records { count, sum, has_several_marks: has_several_keys, .. } = member.records;
         let is_usual = self.is_usual(member);
-        // The versions of one document all have the same people in them.
-        if count < RECORDS_MIN || !(has_several_keys || (self.is_root && is_usual)) {
+        // The versions of one document all have the same people in them, and so have its repetitions.
+        let is_in_several_documents = has_several_keys && self.records.has_several_marks;
+        if self.is_map || count < RECORDS_MIN || !(is_in_several_documents || (self.is_root && is_usual)) {
             return false;
         }
         // A map has few names that are always there, and many others.
@@ -307,7 +327,7 @@ impl Rewriter for Census {
     fn name(&mut self, name: &str) -> Option<String> {
         self.add_type(OBJECT);
         let parent = self.current()?;
-        self.nodes[parent].as_object.add(self.record, self.key);
+        self.nodes[parent].as_object.add(self.record, self.content);
         let child = self.child(name)?;
         self.nodes[child].named.add(self.record, self.key);
         None
@@ -315,6 +335,10 @@ impl Rewriter for Census {
 
     fn string(&mut self, value: &[u8]) -> Result<Option<Vec<u8>>, Unreadable> {
         self.add_type(STRING);
+        if let Some(node) = self.current().filter(|_| !value.is_empty()) {
+            let lowest = &mut self.nodes[node].lowest;
+            *lowest = lowest.iter().copied().chain([xxh3_64(value)]).min();
+        }
         if self.embedded <= EMBEDDED_MAX && matches!(value.trim_ascii_start().first(), Some(b'{' | b'[' | b'"')) {
             let depth = self.path.len();
             self.embedded += 1;
@@ -380,17 +404,33 @@ mod tests {
     fn people_are_no_fields_although_they_recur() {
         for users in [2, 5, 30, 300] {
             assert_eq!(fields(300, None, |n| json!({"id": n, "roles": {user(n % users): "editor"}})), "id roles");
-            let teams = |n| json!({"roles": {"admin": 1, user(n % users): 1, user(1000 + n % users): 2}});
-            assert_eq!(fields(300, None, teams), "admin roles");
+            let teams = |n| json!({"roles": {user(n % users): 1, user(1000 + n % users): 2}});
+            assert_eq!(fields(300, None, teams), "roles");
         }
         assert_eq!(fields(300, None, |n| json!({"id": n, "at": 1, user(n % 30): 1})), "at id");
-        assert_eq!(fields(300, Some(&b"one document"[..]), |_| json!({"roles": {"ann.lee": 1}})), "roles");
+        let version = |n| json!({"id": n, "roles": {"ann.lee": 1}});
+        assert_eq!(fields(300, Some(&b"one document"[..]), version), "id roles");
+        assert_eq!(fields(300, None, |_| json!({"roles": {"ann.lee": "editor"}})), "roles");
         assert_eq!(fields(300, None, |_| json!({"ann@corp.test": 1, "12345": 1})), "");
     }
 
     #[test]
+    fn people_in_nearly_all_records_are_no_fields_if_their_object_is_a_map() {
+        for role in [json!("editor"), json!(1), json!({"since": 1})] {
+            let busy = |n: i64| json!({"id": n, "roles": {user(if n % 20 == 0 { n } else { 1 }): role}});
+            assert_eq!(fields(400, None, busy), if role.is_object() { "id roles since" } else { "id roles" });
+        }
+        let guests = |n| json!({"roles": {"ann.lee": "owner", "bob.roy": "reader", user(n % 4): "editor"}});
+        assert_eq!(fields(100, None, guests), "roles");
+        let team = |n| json!({"id": n, "roles": {"ann.lee": "editor", "bob.roy": "editor", "eva.kim": "editor"}});
+        assert_eq!(fields(100, None, team), "id roles");
+        let address = |n| json!({"to": {"street": user(n), "city": "Bern", "canton": "Bern", "c/o": "", "zip": ""}});
+        assert_eq!(fields(100, None, address), "c/o canton city street to zip");
+    }
+
+    #[test]
     fn fields_are_found_whatever_their_spelling_and_depth() {
-        assert_eq!(fields(5, None, |_| json!({"jméno": 1, "s": r#"[{"a b":1}]"#})), "a b jméno s");
+        assert_eq!(fields(5, None, |n| json!({"jméno": n, "s": r#"[{"a b":1}]"#})), "a b jméno s");
         assert_eq!(fields(30, None, |n| json!({"by": {user(n): {"since": 1}}})), "by since");
         assert_eq!(fields(4, None, |_| json!({"a": 1})), "");
     }

@@ -102,6 +102,18 @@ fn common_values_and_parts_of_other_values_are_no_leak() {
 }
 
 #[test]
+fn users_who_recur_are_found_as_names() {
+    for users in
+        ["ann.lee|bob.roy|eva.kim|ivo.fox|uma.day", "Anna Leeson|Bob Royston|Éva Kimball|Ivo Foxley|Uma Daynes"]
+    {
+        let users = Vec::from_iter(users.split('|')).repeat(10);
+        let records = users.iter().map(|user| record(json!({"roles": {*user: "editor"}})));
+        let report = reported(&masked("owner", &users), records, &[]);
+        assert!(report.contains("in field roles.* of 50 records. Add --mask-in t roles,"), "{report}");
+    }
+}
+
+#[test]
 fn a_replacement_that_equals_another_original_is_no_leak() {
     let mut originals = Originals::default();
     add(&mut originals, "ip", "10.1.2.3", "10.4.5.6");
