@@ -59,7 +59,8 @@ def test_command_line(case: Case) -> None:
 
 def test_cluster(case: Case) -> None:
     """Checks that a cluster still replicates and verifies transactions, which needs newer API versions than 2.8's."""
-    started = case.process("cluster", "--ephemeral", "--as-version", "2.8", *OVERRIDES)
+    # The scenarios' topics have one replica, and 2.8 does not cap the cluster's minimum of two.
+    started = case.process("cluster", "--ephemeral", "--as-version=2.8", "--override=min.insync.replicas=1", *OVERRIDES)
     bootstrap = started.bootstrap
     addresses = bootstrap.split(",")
     highest = [span(older_kafka.answer_of(address)["apis"][PRODUCE])[1] for address in addresses]
