@@ -26,7 +26,11 @@ pub(super) fn is_json(file: &File) -> bool {
         && (file.extension == "json" || serde_json::from_str::<IgnoredAny>(&file.text).is_ok())
 }
 
-pub(super) fn parse(file: &File) -> Result<Value<'_>, LoadError> {
+/// Parses a whole file of JSON or YAML.
+pub(super) fn parse_or_yaml(file: &File) -> Result<Value<'_>, LoadError> {
+    if !is_json(file) {
+        return yaml::parse(file);
+    }
     let mut reader = Reader::new(&file.text, &file.start, Content::Seed);
     serde_json::from_str::<IgnoredAny>(&file.text).map_err(|error| reader.error(&file.text, &error))?;
     reader.value(file.text.trim_ascii(), 0)

@@ -6,8 +6,8 @@ use super::offsets::KeptOffsets;
 use super::records::Records;
 use super::schemas::Schemas;
 use super::truncation::{self, COPY_FILE};
-use super::yaml::{self, Kind, Value};
-use super::{groups, text, topics};
+use super::yaml::{Kind, Value};
+use super::{groups, json, text, topics};
 use ottla_config::{BrokerConfig, TopicSettings};
 use ottla_registry::settings::CompatibilityLevel;
 use ottla_server::testing::state::seeds::spool::Spool;
@@ -94,7 +94,7 @@ fn read<'a>(sources: &'a Sources<'a>, level: CompatibilityLevel) -> Result<Loade
 pub fn enables_registry(path: &Path) -> bool {
     let read = || {
         let file = text::read(path, None).ok().filter(|file| file.text.contains("schema_registry"))?;
-        yaml::parse(&file).ok()?.fields("a seed", &FIELDS).ok()?.flag("schema_registry").ok()
+        json::parse_or_yaml(&file).ok()?.fields("a seed", &FIELDS).ok()?.flag("schema_registry").ok()
     };
     read().unwrap_or(false)
 }
@@ -137,7 +137,7 @@ impl Loader<'_> {
         check_path(path)?;
         let file = text::read(path, None)?;
         truncation::check(path, &file)?;
-        let root = yaml::parse(&file)?;
+        let root = json::parse_or_yaml(&file)?;
         if root.is_null() {
             self.loaded.warnings.push(format!(
                 "The seed {} is empty, so it creates nothing. Add topics or schemas to it.",

@@ -71,7 +71,7 @@ impl Records<'_> {
         if ["yaml", "yml"].contains(&&*reader.part.extension) || reader.part.text.trim_start().starts_with('[') {
             reader.read_all()?;
             if !json::is_json(&reader.part) {
-                return yaml::for_each_item(&reader.part, add);
+                return yaml::for_each_item(&reader.part, |record| add(record, Vec::new()));
             }
         }
         json::for_each_record(reader, add)

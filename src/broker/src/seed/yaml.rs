@@ -4,7 +4,6 @@
 //! and `1.50` stays `1.50` in a record's JSON.
 
 use super::error::{FieldError, LoadError, SyntaxError};
-use super::json::{self, Add};
 use super::text::{File, Place};
 use saphyr_parser::{Event, Parser, ScalarStyle, StrInput, Tag};
 use serde::de::IgnoredAny;
@@ -52,18 +51,20 @@ pub(super) struct Entry<'a> {
     pub value: Value<'a>,
 }
 
-/// Parses a whole file of YAML or JSON.
 pub(super) fn parse(file: &File) -> Result<Value<'_>, LoadError> {
-    if json::is_json(file) { json::parse(file) } else { parse_yaml(file, None) }
+    parse_yaml(file, None)
 }
 
 /// Parses a file that is a YAML list, with only one item in memory at a time.
-pub(super) fn for_each_item(file: &File, add: Add<'_>) -> Result<(), LoadError> {
+pub(super) fn for_each_item(
+    file: &File,
+    mut add: impl FnMut(&Value<'_>) -> Result<(), LoadError>,
+) -> Result<(), LoadError> {
     // A syntax error is reported first, because it may be the reason why the item before it is invalid.
     let mut result = Ok(());
     let mut sink = |item: Value<'_>| {
         if result.is_ok() {
-            result = add(&item, Vec::new());
+            result = add(&item);
         }
     };
     parse_yaml(file, Some(&mut sink))?.items("the file")?;
