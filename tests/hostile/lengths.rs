@@ -2,12 +2,14 @@
 //!
 //! The request audit (`audit_request`), whose own tests compare it with the decoders, says which bodies cannot be
 //! decoded: those must close the connection without a response. The others must get a response, or be rejected like a
-//! Produce without acknowledgement.
+//! Produce without acknowledgement or an ACL with the code UNKNOWN.
 
 use super::child::Node;
 use super::samples::sample;
 use super::{Attacker, Outcome, size};
 use crate::harness::fixture::Broker;
+use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
+use kafka_protocol::protocol::Decodable;
 use ottla_base::rng::Rng;
 use ottla_broker::apis::APIS;
 use ottla_protocol::api::Listener;
@@ -52,6 +54,26 @@ fn uvarint(mut n: u32) -> Vec<u8> {
     out
 }
 
+/// `body` must have passed the audit.
+fn has_unknown_acl_code(key: i16, version: i16, mut body: &[u8]) -> bool {
+    let codes = match key {
+        29 => {
+            let it = DescribeAclsRequest::decode(&mut body, version).unwrap();
+            vec![[it.resource_type_filter, it.pattern_type_filter, it.operation, it.permission_type]]
+        }
+        30 => {
+            let all = CreateAclsRequest::decode(&mut body, version).unwrap().creations.into_iter();
+            all.map(|it| [it.resource_type, it.resource_pattern_type, it.operation, it.permission_type]).collect()
+        }
+        31 => {
+            let all = DeleteAclsRequest::decode(&mut body, version).unwrap().filters.into_iter();
+            all.map(|it| [it.resource_type_filter, it.pattern_type_filter, it.operation, it.permission_type]).collect()
+        }
+        _ => Vec::new(),
+    };
+    codes.as_flattened().contains(&0)
+}
+
 /// Counts the outcomes of requests with invalid lengths.
 #[derive(Debug, Default)]
 struct Outcomes {
@@ -85,7 +107,9 @@ fn lie_about(attacker: &mut Attacker, api: &Api, version: i16, seeds: usize, out
                     (Ok(_), Outcome::Silent) if api.key == 0 => outcomes.silent += 1,
                     _ => panic!("{}", what()),
                 }
-                let may_close = audit_request(api.key, version, &bad).is_err() || api.key == 0;
+                let may_close = audit_request(api.key, version, &bad).is_err()
+                    || api.key == 0
+                    || has_unknown_acl_code(api.key, version, &bad);
                 assert!(may_close || outcome != Outcome::Closed, "{}", what());
             }
         }

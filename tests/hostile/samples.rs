@@ -4,6 +4,9 @@
 use ottla_base::rng::Rng;
 use ottla_protocol::audit::{AuditError, LengthField, LengthKind, body_length, length_fields};
 
+/// DescribeAcls, CreateAcls and DeleteAcls.
+const ACL_KEYS: [i16; 3] = [29, 30, 31];
+
 /// A body with filled arrays, texts and tagged fields.
 pub(crate) fn sample(key: i16, version: i16, seed: u64) -> Vec<u8> {
     let mut rng = Rng::from_seed(seed ^ (key as u64) << 32 ^ (version as u64) << 16);
@@ -35,7 +38,23 @@ pub(crate) fn sample(key: i16, version: i16, seed: u64) -> Vec<u8> {
         }
     }
     complete(key, version, &mut body);
+    if ACL_KEYS.contains(&key) {
+        replace_zeros(key, version, &mut body);
+    }
     body
+}
+
+/// Changes zeros to ones, except in lengths. An ACL with the code 0 closes the connection, and reaches no handler.
+fn replace_zeros(key: i16, version: i16, body: &mut [u8]) {
+    let fields = length_fields(key, version, body).expect("complete");
+    for at in 0..body.len() {
+        if body[at] == 0 && !fields.iter().any(|field| (field.offset..field.offset + field.width).contains(&at)) {
+            body[at] = 1;
+            if body_length(key, version, body).is_err() {
+                body[at] = 0;
+            }
+        }
+    }
 }
 
 /// Splits the shortest valid body at each array. Returns the bytes before the array, its length field, one minimal
