@@ -56,8 +56,8 @@ def test_a_reference_is_never_fetched(stage):
 
 def test_a_comparison_that_takes_too_many_steps_is_refused(stage):
     registry = stage.registry()
-    # Only the reader's last branch matches a branch of the writer.
-    branches = [{"type": "string", "pattern": f"^{number}$"} for number in range(8000)]
-    registry.register("s", json_schema({"anyOf": branches[:4000]}))
-    wider = json_schema({"anyOf": [*branches[4000:], {"type": "string"}]})
+    # The search for a branch's partner begins after the previous one, so in reverse order it tries every branch.
+    branches = [{"type": "string", "pattern": f"^{number}$"} for number in range(4000)]
+    registry.register("s", json_schema({"anyOf": branches}))
+    wider = json_schema({"anyOf": [*reversed(branches), {"type": "null"}]})
     registry.refuses(42209, "POST /subjects/s/versions", wider, "steps")

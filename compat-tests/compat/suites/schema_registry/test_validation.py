@@ -8,7 +8,7 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 from compat.harness import same
 from compat.waiting import until
 
-from .stage import TIMEOUT_SECONDS, RegistryNodes, avro
+from .stage import TIMEOUT_SECONDS, Registry, RegistryNodes, avro
 
 BROKERS = 3
 
@@ -17,6 +17,8 @@ def test_brokers_without_a_registry_port_validate(stage: RegistryNodes) -> None:
     nodes = stage.process("cluster", "--dir", "cluster").start()
     front = stage.process("schema-registry", "--bootstrap-server", nodes.bootstrap, "--listen", "0").start()
     client = SchemaRegistryClient({"url": front.file("ready")})
+    # A development node accepts the setting once it sees a registry, which creates its topic with the first schema.
+    Registry(front.file("ready")).register("other", avro("Other", item="string"))
     validation = "--config confluent.value.schema.validation=true"
     nodes.tool(f"kafka-topics --create --topic orders --replica-assignment 1,2,3 {validation}")
     producer = Producer({"bootstrap.servers": nodes.bootstrap, "enable.idempotence": True})

@@ -18,7 +18,7 @@ pub(super) fn check<'a>(context: &RequestContext, mut names: impl Iterator<Item 
         names.find(is_of_validation).inspect(|name| {
             context.explain(Cause::Stated(format!(
                 "Apache Kafka has no topic setting {name}, so a development node accepts it only with a schema \
-                 registry. Start it with --schema-registry"
+                 registry. Start it with --schema-registry, or first register a schema with a separate registry"
             )));
         })
     } else {
