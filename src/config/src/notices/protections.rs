@@ -70,7 +70,11 @@ impl BrokerConfig {
         if let Some(key) = self.protection_of_listener(&visible(name)) {
             return Some(key);
         }
-        let key = self.intended_setting(&visible(name)).filter(|_| !layers::is_known(name))?;
+        // The search compares the name with every key, which would add a millisecond to startup for each setting.
+        if layers::is_known(name) {
+            return None;
+        }
+        let key = self.intended_setting(&visible(name))?;
         let is_secured = PROTOCOLS.contains(&key) && (value.contains("SSL") || value.contains("SASL"));
         (is_secured || PROTECTIONS.contains(&key)).then(|| key.to_owned())
     }
