@@ -7,7 +7,7 @@ use encoding_rs::{DecoderResult, Encoding, UTF_8};
 use std::io;
 use thiserror::Error;
 
-/// It never quotes the file, which may hold secrets.
+/// Why a file is not text. The message never quotes the file, which may hold secrets.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 #[error("line {line} {cause}")]
 pub struct NotText {

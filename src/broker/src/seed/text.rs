@@ -52,7 +52,7 @@ pub(super) fn read(path: &Path, named_at: Option<&Place>) -> Result<File, LoadEr
     Ok(reader.part)
 }
 
-/// It never seeks, so the file may be a pipe.
+/// Reads a file as text in parts. It never seeks, so the file may be a pipe.
 #[derive(Debug)]
 pub(super) struct Reader<'a> {
     path: &'a Path,

@@ -45,7 +45,7 @@ pub enum Slice {
 /// In which topics a record moves to the partition of its masked key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Repartition {
-    /// Those whose original keys follow a known partitioner.
+    /// Repartition the topics whose original keys follow a known partitioner.
     Recognized,
     Always,
     Never,

@@ -7,7 +7,7 @@ use std::thread;
 
 /// How many results a thread may have waiting.
 const WAITING_MAX: usize = 4;
-/// That of the main thread. A record has 100 levels, and so has each level of JSON inside its strings.
+/// A worker's stack is as large as the main thread's. A record may have 100 levels, and so may the JSON in its strings.
 const STACK_BYTES: usize = 8 << 20;
 
 pub(super) fn threads() -> usize {

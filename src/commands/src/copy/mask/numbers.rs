@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 pub(super) struct Hash<'a> {
     /// A keyed hash of the concatenated parts.
     pub of: &'a dyn Fn(&[&[u8]]) -> u128,
-    /// It must be used with no other hash.
+    /// The shared tables of this hash's results. They are valid for no other hash.
     pub shifts: Option<&'a Shifts>,
 }
 
