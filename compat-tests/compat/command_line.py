@@ -1,4 +1,4 @@
-"""The part of the suite `process` about help, mistyped commands, completions and the doctor's address.
+"""The part of the suite `process` about help, mistyped commands, completions and the cluster's address.
 
 The doctor's default of localhost:9092 is in the suite `tutorial`, which has its own network namespace.
 """
@@ -19,6 +19,7 @@ def check(report: summary.Report) -> None:
     files_named_like_commands(report)
     completions(report)
     doctor_address(report)
+    own_addresses(report)
     unoptimised_notice(report)
 
 
@@ -119,6 +120,15 @@ def doctor_address(report: summary.Report) -> None:
     for file, code, expected in [("<(echo client.id=a)", 2, "not a regular file"), ("absent", 1, "absent")]:
         done = shell(f"ottla run -- bash -c 'ottla doctor --command-config {file}'")
         report.check(f"doctor --command-config {file}", done.returncode == code and expected in done.stderr, done)
+
+
+def own_addresses(report: summary.Report) -> None:
+    for line in ("balance", "copy --topic t --to slice", "accept-loss --topic t --partition 0", "can-stop 1"):
+        done = shell(f"ottla run --topic t:1 -- ottla {line}")
+        # The only broker cannot stop.
+        is_connected = done.returncode == (3 if line.startswith("can-stop") else 0)
+        is_named = "(KAFKA_BOOTSTRAP_SERVERS)" in done.stderr
+        report.check(f"`ottla {line}` uses the variable, and says so", is_connected and is_named, done)
 
 
 def unoptimised_notice(report: summary.Report) -> None:

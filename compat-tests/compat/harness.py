@@ -38,6 +38,8 @@ class Process:
     timeout = Timeout()
     # A command that executes its remaining arguments, such as one that first sets a resource limit.
     wrapper: Sequence[str] = ()
+    # Another build than the one under test.
+    binary: Path | None = None
 
     def __init__(self, home: Path, words: list[str], variables: Settings) -> None:
         self.home, self.words = home, words
@@ -49,7 +51,8 @@ class Process:
     def launch(self) -> Self:
         (self.home / "ready").unlink(missing_ok=True)
         with open(self.home / "log", "ab") as log:
-            command = [*self.wrapper, str(nodes.ottla_binary()), *self.words, "--ready-file", str(self.home / "ready")]
+            binary = self.binary or nodes.ottla_binary()
+            command = [*self.wrapper, str(binary), *self.words, "--ready-file", str(self.home / "ready")]
             self.running = subprocess.Popen(
                 command, cwd=self.home, env=self.variables, stdin=subprocess.DEVNULL, stdout=log, stderr=log
             )
@@ -96,7 +99,7 @@ class Process:
 
     def ottla(self, *words: str | Path) -> str:
         done = subprocess.run(
-            [nodes.ottla_binary(), *words],
+            [self.binary or nodes.ottla_binary(), *words],
             env=self.variables,
             stdin=subprocess.DEVNULL,
             capture_output=True,

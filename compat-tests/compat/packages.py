@@ -181,7 +181,7 @@ def python(project: Project) -> None:
     project.build_foreign()
     fixtures.write_recipes(project.directory)
     shutil.copy(strict_probe.__file__, project.directory)
-    project.follow_page(says="= 81 passed in")
+    project.follow_page(says="= 82 passed in")
     for header, _, platform in FOREIGN.values():
         with project.case(f"pip chooses the wheel for {platform}"):
             project.shell('pip install --no-index --find-links "$DIST" --platform "$1" --only-binary :all: --target "$2" ottla',

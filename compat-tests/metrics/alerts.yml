@@ -43,6 +43,45 @@ tests:
           - {labels: '{alertname="OttlaMetricsHidden", instance="without-login"}', value: 1}
   - interval: 1m
     input_series:
+      - {series: 'ottla_consumergroup_lag_seconds{consumergroup="slow", partition="0"}', values: 0+24x60}
+      - {series: 'kafka_consumergroup_lag{consumergroup="slow", partition="0"}', values: 0+2400x60}
+      - {series: 'kafka_consumergroup_current_offset{consumergroup="slow", partition="0"}', values: 0+3600x60}
+      - {series: 'ottla_consumergroup_lag_seconds{consumergroup="moved", partition="0", instance="a"}', values: 0+24x49 stale}
+      - {series: 'kafka_consumergroup_lag{consumergroup="moved", partition="0", instance="a"}', values: 0+2400x49 stale}
+      - {series: 'kafka_consumergroup_current_offset{consumergroup="moved", partition="0", instance="a"}', values: 0+3600x49 stale}
+      - {series: 'ottla_consumergroup_lag_seconds{consumergroup="moved", partition="0", instance="b"}', values: _x50 1200+24x10}
+      - {series: 'kafka_consumergroup_lag{consumergroup="moved", partition="0", instance="b"}', values: _x50 120000+2400x10}
+      - {series: 'kafka_consumergroup_current_offset{consumergroup="moved", partition="0", instance="b"}', values: _x50 180000+3600x10}
+      - {series: 'ottla_consumergroup_lag_seconds{consumergroup="steadily-behind", partition="0"}', values: 900x60}
+      - {series: 'kafka_consumergroup_lag{consumergroup="steadily-behind", partition="0"}', values: 90000x60}
+      - {series: 'kafka_consumergroup_current_offset{consumergroup="steadily-behind", partition="0"}', values: 0+6000x60}
+      - {series: 'ottla_consumergroup_lag_seconds{consumergroup="catches-up", partition="0"}', values: 4000-30x60}
+      - {series: 'kafka_consumergroup_lag{consumergroup="catches-up", partition="0"}', values: 400000-3000x60}
+      - {series: 'kafka_consumergroup_current_offset{consumergroup="catches-up", partition="0"}', values: 0+9000x60}
+      - {series: 'ottla_consumergroup_lag_seconds{consumergroup="works-off-a-burst", partition="0"}', values: 0+60x60}
+      - {series: 'kafka_consumergroup_lag{consumergroup="works-off-a-burst", partition="0"}', values: 900000-6000x60}
+      - {series: 'kafka_consumergroup_current_offset{consumergroup="works-off-a-burst", partition="0"}', values: 0+6000x60}
+      - {series: 'ottla_consumergroup_lag_seconds{consumergroup="more-traffic", partition="0"}', values: 900x60}
+      - {series: 'kafka_consumergroup_lag{consumergroup="more-traffic", partition="0"}', values: 90000+900x60}
+      - {series: 'kafka_consumergroup_current_offset{consumergroup="more-traffic", partition="0"}', values: 0+6000x60}
+      - {series: 'ottla_consumergroup_lag_seconds{consumergroup="slightly-behind", partition="0"}', values: 0+4x60}
+      - {series: 'kafka_consumergroup_lag{consumergroup="slightly-behind", partition="0"}', values: 0+400x60}
+      - {series: 'kafka_consumergroup_current_offset{consumergroup="slightly-behind", partition="0"}', values: 0+5600x60}
+      - {series: 'ottla_consumergroup_lag_seconds{consumergroup="stopped", partition="0"}', values: 0+60x60}
+      - {series: 'kafka_consumergroup_lag{consumergroup="stopped", partition="0"}', values: 0+6000x60}
+      - {series: 'kafka_consumergroup_current_offset{consumergroup="stopped", partition="0"}', values: 5x60}
+      - {series: 'ottla_consumergroup_lag_seconds{consumergroup="before-aborted-records", partition="0"}', values: 0x60}
+      - {series: 'kafka_consumergroup_lag{consumergroup="before-aborted-records", partition="0"}', values: 40x60}
+      - {series: 'kafka_consumergroup_current_offset{consumergroup="before-aborted-records", partition="0"}', values: 5x60}
+    promql_expr_test:
+      - expr: count by (alertname, consumergroup) (ALERTS{alertstate="firing"})
+        eval_time: 60m
+        exp_samples:
+          - {labels: '{alertname="OttlaConsumerGroupFallingBehind", consumergroup="slow"}', value: 1}
+          - {labels: '{alertname="OttlaConsumerGroupFallingBehind", consumergroup="moved"}', value: 1}
+          - {labels: '{alertname="OttlaConsumerGroupStuck", consumergroup="stopped"}', value: 1}
+  - interval: 1m
+    input_series:
       - {series: 'ottla_truncations_refused_total{instance="refuses"}', values: 0x100 1x20}
       - {series: 'ottla_truncations_set_aside_total{instance="refuses"}', values: 0x120}
       - {series: 'ottla_truncations_refused_total{instance="just-started"}', values: _x100 0x20}

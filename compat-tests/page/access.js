@@ -3,7 +3,7 @@
 
 const assert = require('assert/strict')
 const { AclOperationTypes: Operation, AclPermissionTypes, AclResourceTypes: Resource, ResourcePatternTypes } = require('kafkajs')
-const { eventually } = require('./broker')
+const { eventually, KEEPING } = require('./broker')
 
 const [ADMIN, ALICE] = [['admin', 'admin-secret'], ['alice', 'pä:ss-ключ']]
 const JAAS = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="admin-secret"'
@@ -19,7 +19,7 @@ const SETTINGS = [
 
 /** Alice may read the topic `open`, and describe the topic `listed` and the group `ours`. Nothing `secret` is hers. */
 async function secured(start) {
-  const broker = await start(['--test-controls'], SETTINGS)
+  const broker = await start(['--test-controls'], [...SETTINGS, ...KEEPING])
   broker.sasl = { mechanism: 'plain', username: ADMIN[0], password: ADMIN[1] }
   const { admin } = await broker.topic('open', [{ value: 'for all' }])
   await broker.topic('listed', [{ value: 'secret value' }])
@@ -33,6 +33,10 @@ async function secured(start) {
   })) })
   return broker
 }
+
+const allowAlice = (admin, resourceType, resourceName, operation, resourcePatternType = ResourcePatternTypes.LITERAL) => admin.createAcls({
+  acl: [{ resourceType, resourceName, operation, resourcePatternType, principal: 'User:alice', host: '*', permissionType: AclPermissionTypes.ALLOW }],
+})
 
 async function logIn(tab, user, password) {
   await tab.field('User').fill(user)
@@ -67,6 +71,25 @@ module.exports = {
     await tab.shows('Offsets', 'Topic', ['open', 'secret-topic'])
     await tab.click('link', 'Controls')
     await tab.sees('No fault is set')
+  },
+
+  async 'deleted topics are listed and undeleted with the permissions of the user'({ start, tab, page }) {
+    const broker = await secured(start)
+    await (await broker.client('admin')).deleteTopics({ topics: ['open', 'secret-topic'] })
+    tab.expected = /40[13]/
+    await tab.visit(broker.url, 'deleted')
+    await logIn(tab, ...ALICE)
+    await tab.shows('Deleted topics', ['Topic', 'Deleted by'], [['open', 'User:admin']])
+    await tab.click('button', 'Undelete')
+    await tab.click('button', 'Undelete the topic')
+    await page.locator('dialog .problem', { hasText: 'TOPIC_AUTHORIZATION_FAILED' }).waitFor()
+    await tab.click('button', 'Cancel')
+    await tab.click('button', 'Log out')
+    await logIn(tab, ...ADMIN)
+    await tab.shows('Deleted topics', 'Topic', ['open', 'secret-topic'])
+    await tab.click('button', 'Undelete')
+    await tab.click('button', 'Undelete the topic')
+    await tab.shows('Records', 'Value', ['for all'])
   },
 
   async 'ACLs and the settings of a broker are shown without secrets, to who may describe the cluster'({ start, tab, page }) {
@@ -131,13 +154,54 @@ module.exports = {
     assert.equal((await call(ALICE, 'api/topic', { topic: 'absent' })).status, 403)
   },
 
+  async 'a reset of offsets changes nothing if the user may not read one of its topics'({ start, tab, page }) {
+    const broker = await secured(start)
+    const { admin } = await broker.topic('both', [{ value: 'x' }])
+    await broker.commit('ours', 'both', 0)
+    await allowAlice(admin, Resource.GROUP, 'ours', Operation.READ)
+    for (const operation of [Operation.DESCRIBE, Operation.READ]) await allowAlice(admin, Resource.TOPIC, 'both', operation)
+    const committed = async () => (await admin.fetchOffsets({ groupId: 'ours', topics: ['both', 'open'] }))
+      .sort((a, b) => a.topic.localeCompare(b.topic)).map(it => Number(it.partitions[0].offset))
+    tab.expected = /40[13]/
+    await tab.visit(broker.url, 'groups/ours')
+    await logIn(tab, ...ALICE)
+    await tab.click('button', 'Reset offsets')
+    await tab.field('To').selectOption('Latest')
+    await tab.click('button', 'Preview')
+    await tab.shows('New offsets', ['Topic', 'New'], [['both', 1], ['open', 1]])
+    await admin.deleteAcls({ filters: [{
+      resourceType: Resource.TOPIC, resourceName: 'both', operation: Operation.READ,
+      resourcePatternType: ResourcePatternTypes.LITERAL, principal: 'User:alice', host: '*', permissionType: AclPermissionTypes.ALLOW,
+    }] })
+    await tab.click('button', 'Reset to these offsets')
+    await tab.sees(/The offsets were not reset.* READ on Topic "both"/)
+    assert.deepEqual(await committed(), [0, 0])
+    await tab.click('button', 'Preview')
+    await tab.sees(/The offsets cannot be reset.* READ on Topic "both"/)
+    await page.getByRole('combobox', { name: 'Topic' }).fill('open')
+    await tab.click('button', 'Preview')
+    await tab.click('button', 'Reset to these offsets')
+    await tab.sees('The offsets of 1 partition are reset.')
+    assert.deepEqual(await committed(), [0, 1])
+  },
+
+  async 'only a user who may create some topic is invited to'({ start, tab, page }) {
+    const broker = await start(['--ui-write'], SETTINGS)
+    broker.sasl = { mechanism: 'plain', username: ADMIN[0], password: ADMIN[1] }
+    tab.expected = /40[13]/
+    await tab.visit(broker.url, 'topics')
+    await logIn(tab, ...ALICE)
+    await tab.sees('There is no topic that you may see.')
+    assert.equal(await page.getByRole('button', { name: /Create/ }).count(), 0)
+    await allowAlice(await broker.client('admin'), Resource.TOPIC, 'alice-', Operation.CREATE, ResourcePatternTypes.PREFIXED)
+    await page.reload()
+    await tab.sees('Create the first topic')
+  },
+
   async 'a user who may only read a topic produces its record again to a topic that the user may write'({ start, tab }) {
     const broker = await secured(start)
     const { admin } = await broker.topic('retries')
-    await admin.createAcls({ acl: [{
-      resourceType: Resource.TOPIC, resourceName: 'retries', operation: Operation.WRITE,
-      resourcePatternType: ResourcePatternTypes.LITERAL, principal: 'User:alice', host: '*', permissionType: AclPermissionTypes.ALLOW,
-    }] })
+    await allowAlice(admin, Resource.TOPIC, 'retries', Operation.WRITE)
     const { records } = await broker.member('check', 'retries')
     tab.expected = /40[13]/
     await tab.visit(broker.url, 'topics/open?record=0-0')

@@ -15,6 +15,8 @@ process.removeAllListeners('warning') // Node's, of the library's timers
 /** Only there so that a hang ends. */
 const PATIENCE_MS = 60_000
 const SETTINGS = ['group.initial.rebalance.delay.ms=0', 'offsets.topic.num.partitions=3', 'transaction.state.log.num.partitions=3']
+/** With these a development node keeps deleted topics, however full this machine's disk is. */
+const KEEPING = ['deleted.topic.retention.ms=86400000', 'deleted.topic.free.disk.percent=0']
 const running = new Set()
 process.on('exit', () => running.forEach(broker => broker.child?.kill()))
 
@@ -127,4 +129,4 @@ class Broker {
   }
 }
 
-module.exports = { Broker, eventually, PATIENCE_MS }
+module.exports = { Broker, eventually, KEEPING, PATIENCE_MS }

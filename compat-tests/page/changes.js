@@ -181,6 +181,9 @@ module.exports = {
     await produced(1, '0000000002020208011001')
     assert.deepEqual([records[1].key, records[1].headers], [records[0].key, records[0].headers])
     await inDialog(page, 'Value').fill('{"b": 2}')
+    await tab.click('button', 'Produce')
+    await tab.sees('changes more than you have edited, because it has fields that its schema does not declare.')
+    await tab.field('Produce it anyway').check()
     await produced(2, '000000000202020802')
     await tab.click('button', 'Close')
 

@@ -11,7 +11,7 @@ const readline = require('readline')
 const { Broker } = require('./broker')
 const { launch, Tab } = require('./browser')
 
-const FILES = ['views', 'health', 'insights', 'records', 'reading', 'reuse', 'schemas', 'controls', 'changes', 'hostile', 'access', 'use', 'sizes']
+const FILES = ['views', 'health', 'insights', 'records', 'reading', 'reuse', 'schemas', 'controls', 'changes', 'deleted', 'once', 'edits', 'hostile', 'access', 'use', 'sizes']
 
 async function main() {
   const cases = new Map(FILES.flatMap(file => Object.entries(require(`./${file}`))))

@@ -151,6 +151,51 @@ module.exports = {
     ].join('\r\n'))
   },
 
+  async 'CSV has no formula after another separator, and JSON Lines keeps unknown Protobuf fields'({ start, tab }) {
+    const broker = await start(['--schema-registry', '0'])
+    const schema = 'syntax = "proto3"; message M { int32 a = 1; }'
+    const { id } = await broker.registry('POST', '/subjects/notes-value/versions', { schemaType: 'PROTOBUF', schema })
+    const value = Buffer.from([0, 0, 0, 0, id, 0, 8, 1, 16, 7])
+    await broker.topic('notes', [{ key: 'fine;=2+2;"@a\t+1\n-1;ok', value }])
+    await tab.visit(broker.url, 'topics/notes')
+    const { text } = await exported(tab, 'CSV')
+    assert.ok(text.includes(`,"fine;'=2+2;'""@a\t'+1\n'-1;ok",`), text)
+    assert.equal(JSON.parse((await exported(tab, 'JSON Lines')).text).value_base64, value.toString('base64'))
+  },
+
+  async 'a seed loads each exported Protobuf record as its own message'({ start, tab }) {
+    const broker = await start(['--schema-registry', '0'])
+    const schema = 'syntax = "proto3"; message Created { int32 a = 1; } message Cancelled { int32 a = 1; } message Paid { int32 b = 1; }'
+    const { id } = await broker.registry('POST', '/subjects/events-value/versions', { schemaType: 'PROTOBUF', schema })
+    const payloads = [[0, 8, 1], [2, 2, 8, 1], [2, 4, 8, 1]]
+    await broker.topic('events', payloads.map(it => ({ value: Buffer.from([0, 0, 0, 0, id, ...it]) })))
+    await tab.visit(broker.url, 'topics/events')
+    const { file } = await exported(tab, 'JSON Lines')
+    const seed = path.join(broker.directory, 'seed.json')
+    const schemas = [{ subject: 'events-value', type: 'PROTOBUF', schema }]
+    fs.writeFileSync(seed, JSON.stringify({ schemas, topics: [{ name: 'events', records_file: file }] }))
+    await tab.visit((await start(['--schema-registry', '0', '--seed', seed])).url, 'topics/events')
+    const lines = (await exported(tab, 'JSON Lines, exact bytes')).text.trimEnd().split('\n')
+    assert.deepEqual(lines.map(line => [...Buffer.from(JSON.parse(line).value_base64, 'base64').subarray(5)]), payloads)
+  },
+
+  async 'a seed encodes only the exported records that had a schema, and gives them one schema id'({ start, tab }) {
+    const broker = await start(['--schema-registry', '0'])
+    await broker.registry('POST', '/subjects/payments-value/versions', { schema: JSON.stringify(PAYMENT) })
+    const [id, payload, plain] = [Buffer.from([0, 0, 0, 0, 1]), Buffer.from([0, 2]), ['{"status":"PAID","cents":1}', 'poison']]
+    await broker.topic('payments', [...plain.map(value => ({ value })), { value: payload, headers: { __value_schema_id: id } }])
+    const seed = path.join(broker.directory, 'seed.json')
+    for (const [format, last] of [['JSON Lines', [Buffer.concat([id, payload]), 0]], ['JSON Lines, exact bytes', [payload, 1]]]) {
+      await tab.visit(broker.url, 'topics/payments')
+      const topics = [{ name: 'payments', records_file: (await exported(tab, format)).file }]
+      fs.writeFileSync(seed, JSON.stringify({ schemas: [{ subject: 'payments-value', schema: PAYMENT }], topics }))
+      await tab.visit((await start(['--schema-registry', '0', '--seed', seed])).url, 'topics/payments')
+      const lines = (await exported(tab, 'JSON Lines, exact bytes')).text.trimEnd().split('\n').map(line => JSON.parse(line))
+      assert.deepEqual(lines.map(it => [Buffer.from(it.value_base64, 'base64'), it.headers.length]),
+        [...plain.map(it => [Buffer.from(it), 0]), last], format)
+    }
+  },
+
   async 'a seed loads the export of JSON that strict readers refuse'({ start, tab }) {
     const broker = await start()
     const odd = ['{"a":1,"\\u0061":2}', '["cut \\ud83d"]', `${'['.repeat(200)}${']'.repeat(200)}`]

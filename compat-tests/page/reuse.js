@@ -36,6 +36,11 @@ module.exports = {
       assert.deepEqual(suggested, offset < 2 ? ['dead', 'orders'] : ['dead'])
       await inDialog(page, 'Topic').fill('orders')
       await tab.click('button', 'Produce')
+      if (letters[offset].value !== null) {
+        await tab.sees('The value has no schema, but consumers of orders expect')
+        await tab.field('Produce it anyway').check()
+        await tab.click('button', 'Produce')
+      }
       await tab.sees(`Written to partition 0 of orders at offset ${offset}.`)
     }
     await tab.fits('produce-again')
@@ -46,6 +51,8 @@ module.exports = {
     const content = ({ key, value, headers }) => ({ key, value, headers })
     assert.deepEqual(orders.map(content), dead.map(content))
     await inDialog(page, 'Topic').fill('orders')
+    await tab.click('button', 'Produce')
+    await tab.field('Produce it anyway').check()
     await tab.click('button', 'Produce')
     await page.locator('dialog').getByRole('link', { name: 'orders' }).click()
     await tab.sees('Offset 4 of partition 0')

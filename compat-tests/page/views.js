@@ -66,6 +66,7 @@ module.exports = {
     await tab.shows('Groups', ['Group', 'Type', 'State', 'Lag'], [['billing', 'classic', 'Empty', 30]])
     await tab.click('link', 'billing')
     await tab.shows('Offsets', ['Topic', 'Committed', 'End offset', 'Lag'], [['orders', 10, 40, 30]])
+    await page.locator('td[data-label="Oldest unread"]', { hasText: /^[\d,.]+ (ms|s|min)$/ }).waitFor()
     await page.getByRole('img', { name: /latest 30, .*highest 30/ }).waitFor()
     await broker.member('billing', 'orders', { clientId: 'invoices' })
     await tab.shows('Members', ['Client id', 'Assignment'], [['invoices', 'orders 0']])

@@ -34,7 +34,12 @@ def coordinator(title, messages, version):
     ordered = [m for k in keys for m in (k, values[k.api_key])]
     assert len(ordered) == len(messages)
     variants = ", ".join(f"{k.name.removesuffix('Key')}({k.name}, {values[k.api_key].name})" for k in keys)
-    return module(title, ordered, f"coordinator_records!({variants});\n", version)
+    imports = ""
+    if any(k.name == "OffsetCommitKey" for k in keys):
+        # Ottla's own record type is written by hand.
+        imports = "use crate::kept_offset::*;\n"
+        variants += ", KeptOffset(KeptOffsetKey, KeptOffsetValue)"
+    return module(title, ordered, f"{imports}coordinator_records!({variants});\n", version)
 
 
 def files(jars, version):

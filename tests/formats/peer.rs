@@ -17,7 +17,11 @@ use ottla_controller::wire::{
 };
 use ottla_metadata::acl::{Acl, Operation, PatternType, Permission, Principal, ResourceType};
 use ottla_metadata::log_report::{LogEnd, LogReport, LogReports};
+use ottla_metadata::notes::deletions::Outcome;
 use ottla_metadata::notes::{Note, NoteKind};
+use ottla_metadata::requests::undelete::{
+    KeptLogReport, KeptLogs, Missing, OpenTransaction, UndeleteResponse, UndeleteTopic,
+};
 use ottla_metadata::requests::*;
 use ottla_metadata::{ConfigResource, Endpoint, VersionRange};
 use ottla_protocol::audit::Side;
@@ -34,6 +38,8 @@ use std::path::{Path, PathBuf};
 
 pub(super) const TOPIC_ID: Uuid = Uuid::from_u128(0x0102_0304_0506_0708_090a_0b0c_0d0e_0f10);
 const DIRECTORY: Uuid = Uuid::from_u128(0x2122_2324_2526_2728_292a_2b2c_2d2e_2f30);
+const OUTCOME: Outcome =
+    Outcome { producer_id: 1, producer_epoch: 2, is_commit: true, coordinator_epoch: 3, transaction_version: 2 };
 
 fn text(text: &str) -> String {
     text.to_owned()
@@ -153,7 +159,17 @@ fn requests_about_topics() -> Vec<(&'static str, Request)> {
     };
     vec![
         ("CreateTopics", Request::CreateTopics(CreateTopics { topics: vec![created], validate_only: true })),
-        ("DeleteTopics", Request::DeleteTopics(DeleteTopics { topics: vec![(Some(text("topic")), TOPIC_ID)] })),
+        (
+            "DeleteTopics",
+            Request::DeleteTopics(DeleteTopics { deleted_by: None, topics: vec![(Some(text("topic")), TOPIC_ID)] }),
+        ),
+        (
+            "DeleteTopics/deleted_by",
+            Request::DeleteTopics(DeleteTopics { topics: vec![], deleted_by: Some(text("User:ann")) }),
+        ),
+        ("UndeleteTopic", Request::UndeleteTopic(undelete_topic())),
+        ("PurgeTopics", Request::PurgeTopics(vec![TOPIC_ID])),
+        ("NoteOutcomes", Request::NoteOutcomes(vec![(TOPIC_ID, OUTCOME)])),
         ("CreatePartitions", Request::CreatePartitions(CreatePartitions { topics: vec![grown], validate_only: true })),
         ("ElectLeaders", Request::ElectLeaders(elect)),
         ("AlterPartitionReassignments", Request::AlterPartitionReassignments(reassign)),
@@ -225,6 +241,19 @@ fn requests_about_security() -> Vec<(&'static str, Request)> {
     ]
 }
 
+fn undelete_topic() -> UndeleteTopic {
+    let open_transactions = vec![OpenTransaction { producer_id: 1, producer_epoch: 2, first_offset: 3 }];
+    let report = KeptLogReport { open_transactions, deleted_prefix: Some((1, 2)), ..KeptLogReport::default() };
+    UndeleteTopic {
+        id: TOPIC_ID,
+        name: text("topic"),
+        allows_partial: true,
+        configs: vec![(text("retention.ms"), text("-1"))],
+        brokers: BTreeMap::from([(1, KeptLogs { reports: BTreeMap::from([(0, report)]), ..KeptLogs::default() })]),
+        without_remote_segments: vec![2],
+    }
+}
+
 fn questions() -> Vec<(String, Question)> {
     let cluster_id = Some(text("cluster"));
     let remove = RemoveVoter { cluster_id: cluster_id.clone(), voter_id: 1, directory_id: DIRECTORY };
@@ -285,6 +314,10 @@ fn responses() -> Vec<(&'static str, Response)> {
         ("AlterUserScramCredentials", Response::AlterUserScramCredentials(vec![(text("ann"), rejection())])),
         ("CreateAcls", Response::CreateAcls(vec![ApiError::NONE, rejection()])),
         ("DeleteAcls", Response::DeleteAcls(vec![Ok(acls()[3..4].to_vec()), Err(rejection())])),
+        (
+            "Undeleted",
+            Response::Undeleted(UndeleteResponse::Incomplete(vec![Missing::RemoteSegments { partition: 1 }])),
+        ),
         ("TokenCreated", token),
         ("TokenChanged", Response::TokenChanged { expiry_ms: 1 }),
     ]
@@ -501,7 +534,7 @@ fn every_message_of_the_release_is_read_as_what_it_was() {
         assert!(matches!(request(0, format!("raft/{name}")), FromPeer::Raft(read) if read == message), "{name}");
     }
     for (name, question) in questions() {
-        let FromPeer::Question(read) = request(1, format!("question/{name}")) else { panic!("{name}") };
+        let FromPeer::Question(read, None) = request(1, format!("question/{name}")) else { panic!("{name}") };
         assert_eq!(bytes_of(|to| read.encode(to).unwrap()), bytes_of(|to| question.encode(to).unwrap()), "{name}");
     }
     for (name, response) in controller_responses() {

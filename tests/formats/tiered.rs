@@ -51,9 +51,9 @@ fn objects(home: &Path, topic: &str) -> usize {
 /// Stores everything that [`check`] looks for.
 pub(super) fn fill(home: &Path, address: SocketAddr) {
     let client = &mut Client::connect(address);
-    for topic in ["tiered", "gone", "t"] {
-        create(client, topic, 1, &CONFIGS);
-    }
+    create(client, "tiered", 1, &CONFIGS);
+    create(client, "gone", 1, &[&CONFIGS[..], &[("file.delete.delay.ms", "0")]].concat());
+    create(client, "t", 1, &CONFIGS);
     for at in 0..RECORDS {
         append_and_tier(client, "tiered", at);
     }

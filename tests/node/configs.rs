@@ -87,6 +87,25 @@ fn documentation_comes_only_when_it_is_asked_for() {
 }
 
 #[test]
+fn each_topic_of_a_request_is_described_as_if_it_were_alone() {
+    let broker = Broker::with(&["log.retention.hours=5"]);
+    let mut client = broker.connect();
+    create(&mut client, "own", 1, &[("retention.ms", "7")]);
+    create(&mut client, "plain", 1, &[]);
+    let asked: [(&str, Option<&[&str]>); 4] =
+        [("own", Some(&["retention.ms"])), ("plain", None), ("missing", None), ("own", Some(&[]))];
+    let resources = asked.map(|(name, keys)| {
+        DescribeConfigsResource::default()
+            .with_resource_type(TOPIC)
+            .with_resource_name(s(name))
+            .with_configuration_keys(keys.map(|keys| keys.iter().map(|key| s(key)).collect()))
+    });
+    let request = DescribeConfigsRequest::default().with_resources(resources.into()).with_include_synonyms(true);
+    let alone = asked.map(|(name, keys)| describe(&mut client, TOPIC, name, keys));
+    assert_eq!(client.call(&request, 4).results, alone);
+}
+
+#[test]
 fn a_topic_shows_every_setting_with_value_source_and_type() {
     let broker = Broker::with(&["log.retention.hours=5", "num.partitions=2"]);
     let mut client = broker.connect();

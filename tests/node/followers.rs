@@ -572,6 +572,79 @@ fn records_of_all_partitions_are_deleted_before_followers_are_waited_for() {
     assert_eq!(results(&client.receive::<DeleteRecordsRequest>(2)), [(0, 1), (0, 1)]);
 }
 
+/// A fetch of broker 2, whose log starts at 0, that waits for longer than a test's client does.
+fn endless_fetch(topic: &str, offset: i64) -> FetchRequest {
+    let mut request = fetch_request(&[(topic, 0, offset)]).with_replica_id(BrokerId(2));
+    request.topics[0].partitions[0].log_start_offset = 0;
+    request.with_min_bytes(1).with_max_wait_ms(i32::MAX)
+}
+
+#[test]
+fn a_new_log_start_ends_the_wait_of_a_follower_once() {
+    for is_waiting in [true, false] {
+        let leader = leader();
+        let node = leader.node().unwrap().node();
+        let mut follower = Follower::join(&leader);
+        let (mut client, mut other) = (leader.connect(), leader.connect());
+        replicated(&mut client, "t", 1);
+        fill(&mut client, &mut follower, "t", 1);
+        let replica = node.find_replica("t", 0).unwrap();
+        // Returns when the leader has read the partition for the fetch, which moves the time of the last fetch.
+        let begin_fetch = |follower: &mut Follower| {
+            let before_ms = replica.followed_ms();
+            wait_for("the next millisecond", || Some(node.clock.now().mono_ms) > before_ms);
+            follower.client.send(&endless_fetch("t", 1), 12);
+            wait_for("the fetch", || replica.followed_ms() > before_ms);
+        };
+        if is_waiting {
+            begin_fetch(&mut follower);
+        }
+        client.send(&delete_request("t", 1), 2);
+        wait_for("the new start", || replica.view().log.log_start_offset == 1);
+        if !is_waiting {
+            begin_fetch(&mut follower);
+        }
+        let response = follower.client.receive::<FetchRequest>(12);
+        assert_eq!(response.responses[0].partitions[0].log_start_offset, 1);
+
+        // The follower has not moved, and its next fetch waits for records.
+        begin_fetch(&mut follower);
+        other.call(&produce_request("t", 0, batch(&["v"]), 1), 12);
+        let response = follower.client.receive::<FetchRequest>(12).responses.remove(0).partitions.remove(0);
+        assert_eq!(values(&response.records.unwrap_or_default()).len(), 1);
+
+        follower.fetch("t", &[(0, 1, 2)]);
+        assert_eq!(results(&client.receive::<DeleteRecordsRequest>(2)), [(0, 1)]);
+    }
+}
+
+#[test]
+fn an_empty_log_that_starts_at_a_later_offset_ends_the_wait_of_a_follower() {
+    let leader = leader();
+    let node = leader.node().unwrap().node();
+    let mut follower = Follower::join(&leader);
+    replicated(&mut leader.connect(), "t", 1);
+    let replica = node.find_replica("t", 0).unwrap();
+    follower.client.send(&endless_fetch("t", 0), 12);
+    wait_for("the fetch", || replica.with_partition(|it, _| it.low_watermark()) == 0);
+    assert!(replica.with_partition(|it, now| it.begin_restore(7, now)).unwrap());
+    let response = follower.client.receive::<FetchRequest>(12);
+    assert_eq!(response.responses[0].partitions[0].error_code, 1, "OFFSET_OUT_OF_RANGE");
+}
+
+#[test]
+fn a_deletion_stops_waiting_for_a_follower_that_is_gone() {
+    let leader = leader();
+    let mut follower = Follower::join(&leader);
+    let (mut client, mut other) = (leader.connect(), leader.connect());
+    replicated(&mut client, "t", 1);
+    fill(&mut client, &mut follower, "t", 1);
+    client.send(&delete_request("t", 1), 2);
+    wait_for("the new start", || list_offsets(&mut other, "t", &[(0, -2)])[0].offset == 1);
+    assert_eq!(other.call(&UnregisterBrokerRequest::default().with_broker_id(BrokerId(2)), 0).error_code, 0);
+    assert_eq!(results(&client.receive::<DeleteRecordsRequest>(2)), [(0, 1)]);
+}
+
 #[test]
 fn a_follower_never_receives_a_log_start_beyond_the_records_that_it_gets() {
     const RECORDS: i64 = 300;

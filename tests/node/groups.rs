@@ -428,6 +428,25 @@ fn invalid_offset_commits_are_rejected() {
 }
 
 #[test]
+fn each_of_many_deleted_groups_has_its_own_result() {
+    let broker = Broker::start();
+    let mut client = broker.connect();
+    let topic = &unique("topic");
+    create(&mut client, topic, 1, &[]);
+    stable(&mut client, "full");
+    let mut expected = Vec::from_iter((0..250).map(|n| (format!("g{n}"), if n % 3 == 0 { 69 } else { 0 })));
+    for (id, _) in expected.iter().filter(|(_, code)| *code == 0) {
+        assert_eq!(commit(&mut client, &commit_request(id, topic, "", -1, &[(0, 3)]), 8), [(0, 0)]);
+    }
+    expected.insert(150, ("full".to_owned(), 68));
+    let twice = expected.iter().chain(&expected).map(|(id, _)| group(id));
+    let results = client.call(&DeleteGroupsRequest::default().with_groups_names(twice.collect()), 2).results;
+    assert_eq!(Vec::from_iter(results.iter().map(|it| (it.group_id.to_string(), it.error_code))), expected);
+    let left = client.call(&ListGroupsRequest::default(), 5).groups;
+    assert_eq!(Vec::from_iter(left.iter().map(|it| it.group_id.as_str())), ["full"]);
+}
+
+#[test]
 fn groups_are_listed_by_state_and_type_and_deleted_when_empty() {
     let broker = Broker::start();
     let mut client = broker.connect();

@@ -32,7 +32,7 @@ struct Cluster {
     _dirs: [tempfile::TempDir; 2],
 }
 
-fn broker_options(controller: &Broker, dir: &Path, settings: &[&str]) -> Options {
+pub(crate) fn broker_options(controller: &Broker, dir: &Path, settings: &[&str]) -> Options {
     let cluster_id = controller.connect().call(&DescribeClusterRequest::default(), 0).cluster_id;
     let controllers = format!("controller.quorum.bootstrap.servers={}", controller.controller_address());
     let own =

@@ -3,6 +3,7 @@
 pub(crate) mod admin_listener;
 pub(crate) mod api_table;
 pub(crate) mod assignors;
+pub(crate) mod audit;
 pub(crate) mod auto_creation;
 pub(crate) mod churn;
 pub(crate) mod clock;
@@ -20,6 +21,7 @@ pub(crate) mod features;
 pub(crate) mod fencing;
 pub(crate) mod fetch;
 pub(crate) mod followers;
+pub(crate) mod group_lag;
 pub(crate) mod group_metrics;
 pub(crate) mod groups;
 pub(crate) mod inspection;
@@ -54,7 +56,9 @@ pub(crate) mod tool_connections;
 pub(crate) mod topic_rules;
 pub(crate) mod topics;
 pub(crate) mod transactions;
-pub(crate) mod voters;
+pub(crate) mod undelete;
+mod undelete_groups;
+mod voters;
 pub(crate) mod waiting;
 pub(crate) mod wire;
 // Only a build with debug assertions counts locks.

@@ -8,7 +8,7 @@ use kafka_protocol::messages::*;
 use std::path::Path;
 
 /// Makes a topic of one partition that `brokers` have.
-fn create_at(client: &mut Client, topic: &str, brokers: &[i32]) {
+pub(crate) fn create_at(client: &mut Client, topic: &str, brokers: &[i32]) {
     let mut request = create_request(topic, -1, &[]);
     request.topics[0].replication_factor = -1;
     let brokers = brokers.iter().copied().map(BrokerId).collect();
@@ -19,7 +19,7 @@ fn create_at(client: &mut Client, topic: &str, brokers: &[i32]) {
 
 /// Makes topics until the controller whose data is in `dir` has a snapshot after `offset`; returns the snapshot's end
 /// offset.
-fn until_snapshot(client: &mut Client, dir: &Path, prefix: &str, offset: i64) -> i64 {
+pub(crate) fn until_snapshot(client: &mut Client, dir: &Path, prefix: &str, offset: i64) -> i64 {
     let newest = || {
         let files =
             std::fs::read_dir(data(dir, "__cluster_metadata-0")).unwrap().map(|entry| entry.unwrap().file_name());

@@ -83,6 +83,23 @@ fn a_timestamp_finds_the_first_record_at_or_after_it() {
 }
 
 #[test]
+fn each_partition_of_a_search_gets_its_own_result() {
+    let broker = Broker::start();
+    let mut client = broker.connect();
+    let topic = unique("offsets");
+    create(&mut client, &topic, 5, &[("retention.ms", "-1")]);
+    // Partition N has N records, at T0, T0+1 and so on.
+    for index in 0..5 {
+        for at in 0..i64::from(index) {
+            assert_eq!(produce_to(&mut client, &topic, index, batch_at(T0 + at, &["v"])).error_code, 0);
+        }
+    }
+    let found = list_offsets(&mut client, &topic, &[(4, -3), (0, T0), (3, T0 + 2), (9, T0), (1, T0 + 1), (2, T0)]);
+    let found = Vec::from_iter(found.iter().map(|it| (it.partition_index, it.error_code, it.offset)));
+    assert_eq!(found, [(4, 0, 3), (0, 0, -1), (3, 0, 2), (9, 3, -1), (1, 0, -1), (2, 0, 0)]);
+}
+
+#[test]
 fn the_largest_timestamp_of_an_empty_partition_is_none() {
     let broker = Broker::start();
     let mut client = broker.connect();

@@ -3,11 +3,13 @@
 
 use crate::harness::client::Client;
 use crate::harness::fixture::*;
+use crate::node::undelete::{KEEPING, ask, undelete};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteTopicsRequest};
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC as METADATA, ZERO_UUID, uuid_to_text};
 use ottla_base::work_memory;
 use ottla_broker::boot::Options;
+use ottla_metadata::requests::undelete::{UndeleteRequest, UndeleteResponse};
 use ottla_metadata::requests::{DeleteTopics, Request};
 use ottla_record::compression::Compression;
 use ottla_server::telemetry::metrics::TopicMeter;
@@ -27,6 +29,12 @@ fn start_with(dir: &Path, store: &str) -> Broker {
     Broker::of(options(dir, store))
 }
 
+fn start_and(dir: &Path, settings: &[&str]) -> Broker {
+    let mut options = options(dir, "store");
+    options.overrides.extend(settings.iter().map(|setting| (*setting).to_owned()));
+    Broker::of(options)
+}
+
 pub(crate) fn options(dir: &Path, store: &str) -> Options {
     let store = format!("rsm.config.storage.url=file://{}/{store}", dir.display());
     let dirs = format!("log.dirs={0}/a,{0}/b", dir.display());
@@ -37,7 +45,7 @@ pub(crate) fn options(dir: &Path, store: &str) -> Options {
 }
 
 fn offset(client: &mut Client, timestamp: i64) -> i64 {
-    client.call(&list_offsets_request(TOPIC, &[(0, timestamp)]), 9).topics[0].partitions[0].offset
+    list_offsets_of(client, TOPIC, timestamp)
 }
 
 /// Creates the topic with one segment per record, and waits until only the remote store has these segments.
@@ -105,7 +113,8 @@ fn lost_metadata_moves_no_start_and_resets_no_consumer() {
     let broker = start(dir.path());
     fill(&mut broker.connect());
     // Clients cannot delete the topic, but Kafka and earlier releases have let them.
-    let request = Request::DeleteTopics(DeleteTopics { topics: vec![(Some(METADATA.to_owned()), ZERO_UUID)] });
+    let request =
+        Request::DeleteTopics(DeleteTopics { deleted_by: None, topics: vec![(Some(METADATA.to_owned()), ZERO_UUID)] });
     let deletion = broker.node().unwrap().node().controller.request_and_apply(request, 60_000);
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(deletion).unwrap();
     broker.stop();
@@ -241,12 +250,72 @@ fn objects_are_removed_when_their_topic_is_deleted_and_not_when_it_is_only_unkno
     std::fs::rename(&backup, &log).unwrap();
     let topics = || topic_folders(&dir.path().join("store"));
     let unknown = topics();
-    let broker = start(dir.path());
+    let broker = start_and(dir.path(), &["deleted.topic.retention.ms=0"]);
     fill(&mut broker.connect());
     assert_eq!(topics().len(), 2);
     delete(&mut broker.connect(), TOPIC);
     wait_for("the objects of the deleted topic go", || topics() == unknown);
     assert_eq!(std::fs::read_dir(unknown[0].join("0")).unwrap().count(), 3 * RECORDS as usize);
+}
+
+/// Deletes a tiered topic and waits until its objects are gone, which shows that sweeps have run since the call.
+fn wait_for_sweeps(client: &mut Client, store: &Path) {
+    let before = topic_folders(store).len();
+    let configs = [("remote.storage.enable", "true"), ("internal.segment.bytes", "100"), ("file.delete.delay.ms", "0")];
+    create(client, "brief", 1, &configs);
+    (0..2).for_each(|_| assert_eq!(produce(client, "brief", batch(&["v"])).error_code, 0));
+    wait_for("a copy", || list_offsets_of(client, "brief", -5) == 0);
+    delete(client, "brief");
+    wait_for("the copy to go", || topic_folders(store).len() <= before);
+}
+
+fn list_offsets_of(client: &mut Client, topic: &str, timestamp: i64) -> i64 {
+    client.call(&list_offsets_request(topic, &[(0, timestamp)]), 9).topics[0].partitions[0].offset
+}
+
+#[test]
+fn a_topic_returns_with_its_remote_segments_and_owns_their_objects() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = dir.path().join("store");
+    let broker = start_and(dir.path(), KEEPING);
+    let client = &mut broker.connect();
+    fill(client);
+    let folders = topic_folders(&store);
+    delete(client, TOPIC);
+    wait_for_sweeps(client, &store);
+    undelete(client, TOPIC, "other");
+    wait_for("a remote record comes", || read(client, "other", 0) == [(0, "0".to_owned())]);
+    delete(client, "other");
+    broker.stop();
+
+    let broker = start_and(dir.path(), KEEPING);
+    let client = &mut broker.connect();
+    undelete(client, "other", TOPIC);
+    wait_for_sweeps(client, &store);
+    assert_is_complete(client);
+    assert_eq!(topic_folders(&store), folders, "nothing is copied");
+    assert_eq!(std::fs::read_dir(folders[0].join("0")).unwrap().count(), 3 * RECORDS as usize);
+    assert_eq!(delete_all_records(client, TOPIC), 0);
+    wait_for("the inherited objects go", || topic_folders(&store).is_empty());
+}
+
+#[test]
+fn a_purge_erases_the_objects_and_the_records_of_an_undelete_that_failed() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start_and(dir.path(), KEEPING);
+    let client = &mut broker.connect();
+    fill(client);
+    delete(client, TOPIC);
+    // The controller rejects the setting after the segments have been recorded under the new id.
+    let configs = vec![("retention.ms".to_owned(), "long".to_owned())];
+    let invalid =
+        UndeleteRequest::Undelete { topic: TOPIC.into(), id: None, name: None, allows_partial: false, configs };
+    assert!(ask(client, &invalid).is_err());
+    let purged = ask(client, &UndeleteRequest::Purge { topic: TOPIC.into(), id: None });
+    assert!(matches!(purged, Ok(UndeleteResponse::Purged { .. })), "{purged:?}");
+    wait_for("the objects go", || topic_folders(&dir.path().join("store")).is_empty());
+    let request = DeleteTopicsRequest::default().with_topic_names(vec![name(METADATA)]).with_timeout_ms(10_000);
+    wait_for("no segment is recorded", || client.call(&request, 5).responses[0].error_code == 0);
 }
 
 #[test]

@@ -25,6 +25,7 @@ const FOLDERS: &[(&str, &str)] = &[
     ("cli", "scripts"),
     ("client", "admin"),
     ("client", "consumer"),
+    ("commands", "restore"),
     ("config", ""),
     ("controller", ""),
     ("controller", "storage_tool"),

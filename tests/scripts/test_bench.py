@@ -186,7 +186,7 @@ class Pages(unittest.TestCase):
         for text in ("in 3 ms.** Kafka takes 9.0 s", "in 7 MiB", "Needs 30 % of", "Writes 3 MB/s", "of 41 MB"):
             self.assertIn(text, readme)
         self.assertIn("| until ready, ms | 3.00 (2.00–4.00) | 9000 | 0.00033 |", page)
-        self.assertEqual(page.count("| 3.00 (2.00–5.00) | 10.0 (9.00–12.0) | 0.30 |  |"), 14)
+        self.assertEqual(page.count("| 3.00 (2.00–5.00) | 10.0 (9.00–12.0) | 0.30 |  |"), 15)
         self.assertIn("Ottla negotiated cipher 3.\nKafka negotiated cipher 10.", details)
         self.assertEqual(generated.sub("", page), prose)
         self.assertEqual(self.publish(results(2)), first)
@@ -209,6 +209,17 @@ class Pages(unittest.TestCase):
         self.assertIn("| 9.50 (8.50–11.5) | 10.0 (9.00–12.0) | about the same |", page)
         self.assertIn(">about the same</text>", bench_pages.CHART.read_text())
         self.assertIn("**Needs about the same CPU time as a warm Kafka** for light", self.publish(results(9.5))[0])
+
+    def test_a_read_is_judged_against_the_floor(self) -> None:
+        for floor, are_both_at_it, goal in [(12, True, "1.08   met"), (10, False, "1.30   MISSED")]:
+            read = results(13)["read"]
+            read.rounds[FLOOR] = series(CPU, [floor])
+            readme, page, _ = self.publish(results(3) | {"read": read})
+            self.assertEqual("for bulk reads (both at the kernel's floor)" in readme, are_both_at_it)
+            self.assertEqual(page.count("both at the kernel's floor |"), are_both_at_it)
+            self.assertIn("| CPU of the machine, s/GB | 13.0 ", page)
+            (line,) = table.goals(table.cases(OPTIONS), [read])
+            self.assertRegex(line, f"the floor's +{goal}")
 
     def test_a_run_without_a_sound_row_claims_nothing_and_can_be_completed(self) -> None:
         readme, page, _ = self.publish({"1": replace(results(3)["1"], warming=series(CPU, [1]))})
@@ -242,12 +253,21 @@ class BenchmarkFlags(unittest.TestCase):
 
     def test_only_a_run_that_writes_a_page_waits_for_a_quiet_machine(self) -> None:
         waiting = ["", "--all", "--start", "--tiered"]
-        others = ["--no-document", "--render", "--count", "--floor", "--stream 1", "--scale 0.5", "--against other"]
+        others = [
+            "--no-document",
+            "--render",
+            "--count",
+            "--survey",
+            "--floor",
+            "--stream 1",
+            "--scale 0.5",
+            "--against other",
+        ]
         found = [line for line in waiting + others if flags.measures_for_a_page(self.settled(line))]
         self.assertEqual(found, waiting)
 
     def test_the_floor_goes_with_no_other_benchmark(self) -> None:
-        for other in ("--start", "--stream 1", "--perf file", "--count", "--all"):
+        for other in ("--start", "--stream 1", "--perf file", "--count", "--survey", "--all"):
             with contextlib.redirect_stderr(io.StringIO()) as said, self.assertRaises(SystemExit):
                 self.settled(f"--floor {other}")
             self.assertIn("not go with", said.getvalue())

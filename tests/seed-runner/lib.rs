@@ -25,6 +25,7 @@
 
 pub mod fuzz;
 mod recorded;
+pub mod samples;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;

@@ -364,7 +364,10 @@ impl World {
                 (request, Change::Create(name, partitions as usize))
             }
             4 | 5 => {
-                let request = Request::DeleteTopics(DeleteTopics { topics: vec![(Some(name.clone()), Uuid::nil())] });
+                let request = Request::DeleteTopics(DeleteTopics {
+                    deleted_by: None,
+                    topics: vec![(Some(name.clone()), Uuid::nil())],
+                });
                 (request, Change::Delete(name))
             }
             6 => {

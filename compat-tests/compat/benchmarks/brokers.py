@@ -129,6 +129,10 @@ class Broker:
         busy = max(1 - idle, (broker + compiler + clients) / (os.cpu_count() or 1))
         self.usage = Usage(broker, compiler, clients, busy)
 
+    def machine_seconds(self) -> float:
+        """Returns the CPU time of the whole machine in the last interval of `measured`."""
+        return self.usage.machine_busy * (os.cpu_count() or 1) * self.seconds
+
     @contextlib.contextmanager
     def profiled(self, file: str) -> Iterator[None]:
         """Profiles only the intervals of `measured`."""
@@ -181,8 +185,12 @@ def compiler_seconds(pid: int) -> dict[str, float]:
     for thread in Path(f"/proc/{pid}/task").iterdir():
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
             if (thread / "comm").read_text().startswith(("C1 Compiler", "C2 Compiler")):
-                seconds[thread.name] = int((thread / "schedstat").read_text().split()[0]) / 1e9
+                seconds[thread.name] = thread_seconds(pid, thread.name)
     return seconds
+
+
+def thread_seconds(pid: int, thread: str) -> float:
+    return int(Path(f"/proc/{pid}/task/{thread}/schedstat").read_text().split()[0]) / 1e9
 
 
 def pairs(target: Target) -> list[str]:

@@ -6,13 +6,13 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
-from . import full_speed, memory
-from .brokers import Broker, Target
+from . import floor, full_speed, memory
+from .brokers import Broker
 from .full_speed import BULK, PARTITIONS, RECORD_BYTES, SETUP, SMALL_RECORD_BYTES, warm_seconds
 from .rounds import LEAD_IN_SECONDS, Case, Options, Turn, warm_up
-from .rules import CPU, P50, P99, RATE, Round
+from .rules import CPU, MACHINE_CPU, P50, P99, RATE, Round
 
-GOALS = {P99: 1, CPU: 1 / 3}
+CROWD_GOALS, REPLAY_GOALS = {P99: 1, CPU: 1 / 3}, {P99: 1.0}
 CLIENTS, CLIENTS_PARTITIONS, RECORDS_PER_CLIENT_SECOND = 2000, 12, 1
 LIVE_RATE, LIVE = 500, {"bytes": 1024, "linger.ms": 0}
 # Small segments put most of the replayed data into closed segments, where old data normally is.
@@ -24,10 +24,10 @@ def cases(scale: float) -> list[Case]:
     crowd_title = f"{clients:,} clients, together {clients * RECORDS_PER_CLIENT_SECOND:,}/s of {SMALL_RECORD_BYTES} B"
     crowd_units = {P50: "ms", P99: "ms", CPU: "µs/record"}
     replay_title = f"{LIVE_RATE:,}/s of 1 KiB beside a replay from disk"
-    replay_units = {P50: "ms", P99: "ms", RATE: "MB/s replayed", CPU: "s/GB replayed"}
+    replay_units = {P50: "ms", P99: "ms", RATE: "MB/s replayed", CPU: "s/GB replayed", MACHINE_CPU: "s/GB replayed"}
     return [
-        Case("clients", crowd_title, SETUP, crowd_units, GOALS, partial(crowd, clients=clients)),
-        Case("replay", replay_title, SETUP, replay_units, GOALS, replay),
+        Case("clients", crowd_title, SETUP, crowd_units, CROWD_GOALS, partial(crowd, clients=clients)),
+        Case("replay", replay_title, SETUP, replay_units, REPLAY_GOALS, replay, replay_floor, aims_at_floor=True),
     ]
 
 
@@ -64,7 +64,7 @@ def replay(broker: Broker, options: Options) -> Iterator[Turn]:
     ):
 
         def turn() -> Round:
-            evict(broker, old_topic)
+            memory.evict(broker.segments(old_topic))
             before = bytes_from_disk(broker)
             live.ask("run", LIVE_RATE, max(10, int(LIVE_RATE * LEAD_IN_SECONDS * options.scale)))
             with memory.touched(size):
@@ -72,7 +72,7 @@ def replay(broker: Broker, options: Options) -> Iterator[Turn]:
             if (read := bytes_from_disk(broker) - before) < 0.95 * size:
                 raise SystemExit(f"{broker.name} read {read:,} of {size:,} bytes from disk. Is TMPDIR on a disk?")
             figures = {P50: p50, P99: p99, RATE: size / 1e6 / seconds, CPU: cpu / (size / 1e9)}
-            return Round(figures, reached / LIVE_RATE)
+            return Round(figures | {MACHINE_CPU: broker.machine_seconds() / (size / 1e9)}, reached / LIVE_RATE)
 
         old.ask("write", count)
         os.sync()
@@ -80,12 +80,8 @@ def replay(broker: Broker, options: Options) -> Iterator[Turn]:
         yield turn
 
 
-def evict(broker: Broker, topic: Target) -> None:
-    """Evicts a topic from the page cache. The kernel drops only pages that have been written to disk."""
-    for segment in broker.segments(topic):
-        with segment.open("rb") as file:
-            os.fsync(file)
-            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+def replay_floor(options: Options) -> Round:
+    return floor.replay(full_speed.records(options) * RECORD_BYTES)
 
 
 def bytes_from_disk(broker: Broker) -> int:

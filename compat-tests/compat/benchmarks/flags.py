@@ -3,6 +3,7 @@
 import argparse
 import atexit
 import os
+import re
 import shlex
 import shutil
 import tempfile
@@ -21,6 +22,7 @@ OTHER_BENCHMARKS = {
     "first-read": "the first read of old data after a start, beside the second; writes no page",
     "partitions": "idle cost, failover and restart of three nodes with 10,000 partitions; writes no page",
     "controllers": "elections of three controllers with 1,000,000 partitions and 100 simulated brokers; writes no page",
+    "scrape": "CPU time of a scrape of /metrics with 1,000 and 10,000 group partitions; writes no page",
     "sizing": "memory, open files and restart time by segments, connections and committed offsets; writes no page",
 }
 
@@ -35,6 +37,9 @@ def add(parser: argparse.ArgumentParser) -> None:
     flag("--scale", type=float, default=1.0, help="multiplies sizes, rates, times, clients and partitions")
     flag("--against", action="append", metavar="BINARY", help="another build, to compare with instead of Apache Kafka")
     flag("--count", nargs="*", choices=COUNTED, help="instructions, allocations, cache lines; default: all cases")
+    rows = "every API and interface at two sizes, worst first; or the rows that match a regular expression"
+    flag("--survey", nargs="*", type=row_pattern, metavar="ROW", help=rows)
+    flag("--seed", type=int, help="with --survey: the seed of its inputs; default: 1")
     flag("--profiles", type=Path, metavar="DIR", help="with --count: keep the counts by function there")
     flag("--diagnoses", action="store_true", help="Ottla with diagnoses, beside the same build without them")
     flag("--only-ottla", action="store_true", help="without Apache Kafka, and without the pages")
@@ -46,12 +51,23 @@ def add(parser: argparse.ArgumentParser) -> None:
     flag("--kafka-runs", type=int, help="with --start: fewer of them for Apache Kafka")
 
 
+def row_pattern(text: str) -> re.Pattern[str]:
+    try:
+        return re.compile(text, re.IGNORECASE)
+    except re.error as error:
+        raise argparse.ArgumentTypeError(f"{text!r} is no regular expression: {error}") from error
+
+
 def settle(parser: argparse.ArgumentParser, args: argparse.Namespace) -> None:
     """Rejects invalid combinations."""
     for flag, value in (("--rounds", args.rounds), ("--seconds", args.seconds), ("--scale", args.scale)):
         if not value > 0:
             parser.error(f"{flag} {value} must be more than 0")
     choices = [name for name in (*OTHER_BENCHMARKS, "stream") if getattr(args, name.replace("-", "_"))]
+    if args.survey is None and args.seed is not None:
+        parser.error("--seed needs --survey")
+    if args.survey is not None and (choices or args.all or args.render or args.perf or args.count is not None):
+        parser.error("--survey does not go with another benchmark, --all, --render, --stream or --perf")
     if (args.all or args.render) and (choices or args.count is not None):
         parser.error("--all and --render do not go with another benchmark or a choice of cases")
     if args.count is not None:
@@ -79,6 +95,8 @@ def settle(parser: argparse.ArgumentParser, args: argparse.Namespace) -> None:
     others = (is_alone, args.first_read, args.partitions, args.controllers, args.stream, args.perf, args.against)
     if args.sizing and any(others):
         parser.error("--sizing does not go with another benchmark, --stream, --perf or --against")
+    if args.scrape and (len(choices) > 1 or args.perf or args.against):
+        parser.error("--scrape does not go with another benchmark, --stream, --perf or --against")
     if args.floor and (len(choices) > 1 or args.perf):
         parser.error("--floor does not go with another benchmark, --stream or --perf")
     if args.only_ottla and args.against:
@@ -98,7 +116,7 @@ def without_diagnoses() -> str:
 
 
 def measures_for_a_page(args: argparse.Namespace) -> bool:
-    if args.no_document or args.render or args.count is not None:
+    if args.no_document or args.render or args.count is not None or args.survey is not None:
         return False
     if args.start or args.tiered:
         return True
@@ -133,6 +151,10 @@ def run(args: argparse.Namespace) -> int:
         from . import slow_store
 
         return slow_store.main(args.rounds, args.scale)
+    if args.scrape:
+        from . import scrape
+
+        return scrape.main(args.rounds, args.scale)
     if args.sizing:
         from . import sizing
 
@@ -145,6 +167,10 @@ def run(args: argparse.Namespace) -> int:
     from . import table as bench_table
 
     options = rounds.Options(args.rounds, args.seconds, args.scale, args.against, args.only_ottla, args.perf)
+    if args.survey is not None:
+        from .survey import run as survey
+
+        return survey.main(args.survey, 1 if args.seed is None else args.seed, options)
     if args.floor:
         from . import light_stream
 

@@ -31,6 +31,14 @@ def read(size: int) -> Round:
         return moved("send", file, size, receive)
 
 
+def replay(size: int) -> Round:
+    with scratch_file() as file:
+        moved("receive", file, size, send)
+        memory.evict([file])
+        with memory.touched(size):
+            return moved("send", file, size, receive)
+
+
 def send(sock: socket.socket, size: int) -> None:
     batch = memoryview(os.urandom(BATCH_BYTES))
     for at in range(0, size, BATCH_BYTES):

@@ -3,13 +3,14 @@
 import contextlib
 import os
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 
 from . import floor as bench_floor
 from . import memory
 from .brokers import Broker, Load, Setup, Target
 from .rounds import Case, Options, Turn, warm_up
-from .rules import CPU, RATE, Round
+from .rules import CPU, MACHINE_CPU, RATE, Round
 
 SETUP = Setup(is_for_bulk=True)
 CLUSTER = Setup(nodes=3, is_for_bulk=True)
@@ -34,12 +35,15 @@ WARMING_PRODUCERS = 16
 
 
 def cases() -> list[Case]:
-    def bulk(key: str, title: str, goal: float, setup: Setup = SETUP) -> Case:
+    def bulk(key: str, title: str, goal: float | None, setup: Setup = SETUP) -> Case:
+        """Without a `goal` for the ratio to Kafka, the goal is the floor."""
         is_write, is_tls = key.startswith("write"), key.endswith("tls")
         prepared = partial(writes if is_write else reads, is_tls=is_tls)
         floor = None if is_tls or setup.nodes > 1 else write_floor if is_write else read_floor
         limit = WRITE_WARMING_SECONDS_MAX * setup.nodes if is_write else Case.warming_seconds_max
-        return Case(key, title, setup, {RATE: "MB/s", CPU: "s/GB"}, {CPU: goal}, prepared, floor, limit)
+        figures = {RATE: "MB/s", CPU: "s/GB"} | ({} if is_write else {MACHINE_CPU: "s/GB"})
+        goals = {CPU: goal} if goal else {}
+        return Case(key, title, setup, figures, goals, prepared, floor, limit, aims_at_floor=not goal)
 
     def units(each: str) -> dict[str, str]:
         return {RATE: f"{each}s/s", CPU: f"µs/{each}"}
@@ -49,7 +53,7 @@ def cases() -> list[Case]:
         bulk("write-tls", "write at full speed, TLS", 0.5),
         # The producer's default is acks=all.
         bulk("write-cluster", "write at full speed, 3 nodes, 3 replicas, `acks=all`", 0.4, CLUSTER),
-        bulk("read", "read at full speed", 0.4),
+        bulk("read", "read at full speed", None),
         bulk("read-tls", "read at full speed, TLS", 0.35),
         Case("shares", "read by a share group", SETUP, units("record"), {}, shares),
         Case("commits", "offset commits, one after another", SETUP, units("commit"), {CPU: 0.18}, commits),
@@ -104,7 +108,9 @@ def reads(broker: Broker, options: Options, is_tls: bool) -> Iterator[Turn]:
 
         def turn() -> Round:
             into_page_cache(broker, topic)
-            return bulk_round(load, count, "read")
+            taken = bulk_round(load, count, "read")
+            machine = broker.machine_seconds() / (count * RECORD_BYTES / 1e9)
+            return replace(taken, figures=taken.figures | {MACHINE_CPU: machine})
 
         warm_with_small_requests(broker, options, is_tls)
         load.ask("write", count)

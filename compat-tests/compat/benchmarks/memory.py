@@ -6,6 +6,7 @@ than the broker's own work for a write.
 
 import contextlib
 import mmap
+import os
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -58,6 +59,14 @@ def touch(memory: mmap.mmap, advice: int) -> None:
     with contextlib.suppress(OSError):
         memory.madvise(advice)
     memory[:: mmap.PAGESIZE] = bytes(-(-len(memory) // mmap.PAGESIZE))
+
+
+def evict(files: list[Path]) -> None:
+    """Evicts files from the page cache. The kernel drops only pages that have been written to disk."""
+    for path in files:
+        with path.open("rb") as file:
+            os.fsync(file)
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def meminfo_bytes(name: str) -> int:

@@ -7,7 +7,7 @@ from compat import bench_pages
 from . import rules
 from .chart import Chart
 from .results import FLOOR, KAFKA, OTTLA, Result
-from .rules import ABOUT_THE_SAME, CPU, P50, P99, RATE
+from .rules import ABOUT_THE_SAME, CPU, MACHINE_CPU, P50, P99, RATE
 
 # The cases of a plain run, and their figures in docs/start/performance.md. A row stays there even if it is marked.
 HEADLINE = {
@@ -17,7 +17,7 @@ HEADLINE = {
     "cluster": [P99, CPU],
     "write": [CPU],
     "write-tls": [CPU],
-    "read": [CPU],
+    "read": [CPU, MACHINE_CPU],
     "read-tls": [CPU],
     "commits": [CPU],
     "write-disk": [RATE],
@@ -28,6 +28,7 @@ CPU_HIGHLIGHTS = {
     "for bulk writes": ["write"],
     "for bulk reads": ["read"],
 }
+AT_THE_FLOOR = "both at the kernel's floor"
 
 
 def publish(results: list[Result]) -> None:
@@ -63,7 +64,8 @@ def rows(result: Result, figures: list[str]) -> list[bench_pages.Row]:
 
 
 def comparison(result: Result, figure: str, other: str) -> str:
-    return ABOUT_THE_SAME if result.is_within_noise(figure, other) else bench_pages.ratio(result.ratio(figure, other))
+    text = ABOUT_THE_SAME if result.is_within_noise(figure, other) else bench_pages.ratio(result.ratio(figure, other))
+    return f"{text}, {AT_THE_FLOOR}" if figure == CPU and result.are_all_at_floor() else text
 
 
 def table(results: list[Result]) -> str:
@@ -116,6 +118,8 @@ def highlights(results: list[Result]) -> str:
     shares, ties = [], []
     for what, keys in CPU_HIGHLIGHTS.items():
         found = [result for result in sound(results, CPU) if result.key in keys]
+        if found and all(result.are_all_at_floor() for result in found):
+            what += f" ({AT_THE_FLOOR})"
         if not all(result.is_within_noise(CPU) for result in found):
             percents = [round(result.ratio(CPU) * 100) for result in found]
             shares.append((" to ".join(map(str, sorted({min(percents), max(percents)}))) + " %", what))

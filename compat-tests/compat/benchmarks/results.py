@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from . import rules
-from .rules import Round, Usage
+from .rules import CPU, Round, Usage
 
 OTTLA, KAFKA, OTHER_BUILD, FLOOR = "Ottla", "Kafka", "other build", "floor"
 
@@ -39,6 +39,12 @@ class Result:
 
     def is_within_noise(self, figure: str, other: str = KAFKA) -> bool:
         return rules.is_within_noise(self.values(OTTLA, figure), self.values(other, figure))
+
+    def are_all_at_floor(self) -> bool:
+        """Whether the CPU time of both brokers is mostly the kernel's, so that their ratio says little about them."""
+        if FLOOR not in self.rounds:
+            return False
+        return all(self.median(side, CPU) <= rules.FLOOR_RATIO_MAX * self.median(FLOOR, CPU) for side in self.sides())
 
     def marks(self, figure: str) -> str:
         """Returns why the figure does not compare like with like, or an empty string if it does."""

@@ -59,6 +59,8 @@ class Case:
     # The time limit for Kafka's warm-up rounds, which grows with `--seconds`. With 0, the case has no such rounds.
     warming_seconds_max: float = 60
     rounds_max: int | None = None
+    # Whether the goal for the CPU time is the floor, because Kafka is near it too.
+    aims_at_floor: bool = False
 
 
 def measure(cases: list[Case], options: Options, keep: Callable[[Result], None]) -> None:

@@ -10,6 +10,10 @@ from dataclasses import dataclass
 from enum import Enum
 
 RATE, P50, P99, CPU = "rate", "latency p50", "latency p99", "CPU"
+# On loopback, the kernel charges the sending of a packet to whichever side triggers it. This figure includes both.
+MACHINE_CPU = "CPU of the machine"
+# A broker that needs at most this multiple of the floor's CPU time is at the floor.
+FLOOR_RATIO_MAX = 1.25
 LEVEL_ROUNDS, LEVEL_GAIN_MAX, COMPILER_CORES_MAX = 4, 0.05, 0.1
 PACE_MIN, QUEUE_MS_MAX, MACHINE_BUSY_MAX = 0.95, 20, 0.8
 # If neither a client nor its broker waits for a timer or a disk, one of them is always running, which takes one core.
@@ -76,7 +80,8 @@ def is_within_noise(ours: Sequence[float], theirs: Sequence[float]) -> bool:
 def is_level(rounds: Sequence[Round]) -> bool:
     """Whether the last rounds are no better than those before them.
 
-    Noise can hide a gain, so the JIT compiler must also be nearly idle. p99 is too noisy to show a trend.
+    Noise can hide a gain, so the JIT compiler must also be nearly idle. Neither p99 nor the whole machine shows
+    its trend.
     """
     if len(rounds) < 2 * LEVEL_ROUNDS:
         return False
@@ -86,7 +91,7 @@ def is_level(rounds: Sequence[Round]) -> bool:
         change = median(last, figure) / median(earlier, figure) - 1
         return change if figure == RATE else -change
 
-    has_improved = any(gain(figure) > LEVEL_GAIN_MAX for figure in last[0].figures if figure != P99)
+    has_improved = any(gain(figure) > LEVEL_GAIN_MAX for figure in last[0].figures.keys() - {P99, MACHINE_CPU})
     return not has_improved and median_usage(last).compiler_cores <= COMPILER_CORES_MAX
 
 
@@ -106,7 +111,7 @@ def marks(figure: str, rounds: Sequence[Round], warming: Sequence[Round]) -> lis
             found.append(Mark.BEHIND)
         elif usage.machine_busy > MACHINE_BUSY_MAX:
             found.append(Mark.MACHINE)
-    if RATE in rounds[0].figures and figure in (RATE, CPU):
+    if RATE in rounds[0].figures and figure in (RATE, CPU, MACHINE_CPU):
         # A broker that waits spreads its idle CPU time over few operations.
         if usage.broker_cores + usage.client_cores < WORKING_CORES_MIN:
             found.append(Mark.WAITING)

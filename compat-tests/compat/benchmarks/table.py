@@ -10,9 +10,9 @@ from . import contention as bench_contention
 from . import disk, full_speed, report, rounds
 from . import results as bench_results
 from . import streams as bench_streams
-from .results import KAFKA, OTTLA, Result
+from .results import FLOOR, KAFKA, OTTLA, Result
 from .rounds import Case, Options
-from .rules import CPU
+from .rules import CPU, FLOOR_RATIO_MAX
 
 # The ratio of CPU time per record between a consumer with many idle partitions and one with few.
 SILENT_RATIO_GOAL = 1.5
@@ -81,12 +81,17 @@ def goals(chosen: list[Case], results: list[Result]) -> list[str]:
         verdict = "marked" if marks else "met" if reached <= goal else "MISSED"
         return f"{key:<13} {figure:<22} {bench_pages.ratio(reached):>6}   {verdict:<6}   goal: at most {goal:.2f}"
 
-    by_key = {case.key: case.goals for case in chosen}
+    by_key = {case.key: case for case in chosen}
     lines = [
         line(result.key, f"{figure} ÷ Kafka's", result.ratio(figure), goal, result.marks(figure))
         for result in results
-        for figure, goal in by_key[result.key].items()
+        for figure, goal in by_key[result.key].goals.items()
         if KAFKA in result.rounds
+    ]
+    lines += [
+        line(result.key, f"{CPU} ÷ the floor's", result.ratio(CPU, FLOOR), FLOOR_RATIO_MAX, result.marks(CPU))
+        for result in results
+        if by_key[result.key].aims_at_floor and FLOOR in result.rounds
     ]
     silent = [result.median(OTTLA, CPU) for result in results if result.key.startswith("silent")]
     if len(silent) == 2:

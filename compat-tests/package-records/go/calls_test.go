@@ -71,7 +71,23 @@ func TestCallsUseTheTopicsSchema(t *testing.T) {
 	records := broker.Records(t, "payments", Query{})
 	must(t, records[0].Value.Decode(&got))
 	equal(t, []any{got, records[0].Value.Bytes[0]}, []any{sent, byte(0)})
-	fails(t, records[1].Value.Decode(&got), "cannot be decoded with their schema: .")
+	fails(t, records[1].Value.Decode(&got), "cannot be decoded: .")
+	equal(t, []int{records[0].Key.SchemaID, records[0].Value.SchemaID}, []int{0, 1})
+}
+
+func TestCallsDoNotDecodePlainJSONInATopicWithASubject(t *testing.T) {
+	broker := seeded.Start(t, nil)
+	broker.Produce(t, "payments", Message{Value: []byte(`{"id":1}`)})
+	value := broker.Records(t, "payments", Query{})[0].Value
+	fails(t, value.Decode(new(any)), "it has no schema id")
+	equal(t, []any{value.Text(), value.JSON == nil, value.SchemaID}, []any{`{"id":1}`, true, 0})
+}
+
+func TestCallsSetATimestamp(t *testing.T) {
+	broker := Start(t, nil)
+	at := time.Now().Add(-24 * time.Hour)
+	broker.Produce(t, "events", Message{Timestamp: at})
+	equal(t, broker.Records(t, "events", Query{})[0].Timestamp.UnixMilli(), at.UnixMilli())
 }
 
 func TestCallsFilterByKeyAndHeader(t *testing.T) {

@@ -65,7 +65,7 @@ class CallsTest {
     @Test
     void roundNoNumber() {
         List<Object> numbers = Arrays.asList(LONG, Long.MIN_VALUE, BigInteger.ONE.shiftLeft(63),
-                new BigDecimal("0.12345678901234567890120"), true, null, "null", Map.of(), List.of());
+                new BigDecimal("0.12345678901234567890120"), -0.0, true, null, "null", Map.of(), List.of());
         broker.produce("numbers", new int[] {1, 2}, Map.of("é", numbers));
         StoredRecord record = broker.records("numbers").get(0);
         assertEquals(Map.of("é", numbers), record.value());
@@ -82,6 +82,21 @@ class CallsTest {
         assertEquals(Map.of("id", LONG, "amount", "12345678901234567890.10"), records.get(0).value());
         assertEquals(0, records.get(0).valueBytes()[0]);
         fails(IllegalStateException.class, "the value at offset 1 of payments-0 cannot be decoded: .", records.get(1)::value);
+        assertEquals(Arrays.asList(null, 1), Arrays.asList(records.get(0).keySchemaId(), records.get(0).valueSchemaId()));
+
+        broker.produce("payments", null, new byte[] {'{', '}'});
+        StoredRecord record = broker.records("payments").get(2);
+        fails(IllegalStateException.class, "it has no schema id", record::value);
+        fails(IllegalStateException.class, "it has no schema id", record::valueJson);
+        assertEquals("{}", record.valueText());
+        assertNull(record.valueSchemaId());
+    }
+
+    @Test
+    void setATimestamp() {
+        Instant yesterday = Instant.ofEpochMilli(System.currentTimeMillis()).minus(Duration.ofDays(1));
+        broker.produce("events", new NewRecord().timestamp(yesterday));
+        assertEquals(yesterday, broker.records("events").get(0).timestamp());
     }
 
     @Test

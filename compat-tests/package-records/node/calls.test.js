@@ -49,6 +49,8 @@ describe("records and produce", () => {
     assert.equal(first.valueText, '{"id":9007199254740993,"in":[-9007199254740993],"by":{"é":0.1}}');
     assert.deepEqual(first.value, { id: LONG, in: [-LONG], by: { é: 0.1 } });
     assert.deepEqual(second.value, [19.9, 1000, -0, "0.1234567890123456789012", "1e400", '9007199254740993"']);
+    await broker.produce("numbers", { value: second.value });
+    assert.deepEqual((await broker.records("numbers"))[2].value, second.value);
   });
 
   it("use the topic's schema", async () => {
@@ -60,6 +62,21 @@ describe("records and produce", () => {
     assert.deepEqual([good.value, good.valueBytes[0]], [payment, 0]);
     assert.throws(() => corrupt.value, /the value at offset 1 of payments-0 cannot be decoded: ./);
     assert.equal(corrupt.valueBytes.length, 6);
+    assert.deepEqual([good.keySchemaId, good.valueSchemaId], [null, 1]);
+  });
+
+  it("do not decode plain JSON in a topic with a subject", async () => {
+    await broker.produce("payments", { value: Buffer.from('{"id":1}') });
+    const [record] = await broker.records("payments");
+    assert.throws(() => record.value, /it has no schema id/);
+    assert.deepEqual([record.valueText, record.valueSchemaId], ['{"id":1}', null]);
+  });
+
+  it("set a timestamp", async () => {
+    const yesterday = Date.now() - 86_400_000;
+    for (const timestamp of [yesterday, new Date(yesterday + 1)]) await broker.produce("events", { timestamp });
+    await assert.rejects(broker.produce("events", { timestamp: new Date("soon") }), /the timestamp is Invalid Date/);
+    assert.deepEqual((await broker.records("events")).map((record) => record.timestamp), [yesterday, yesterday + 1]);
   });
 
   it("filter by key and header, and wait for a record", async () => {

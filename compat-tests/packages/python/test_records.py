@@ -140,6 +140,20 @@ def test_schemas_encode_and_decode_and_seeded_records_are_skipped(tmp_path):
             _ = broken.value
         assert "\\xff" in repr(broken)
 
+        broker.produce("orders", b'{"id":1}')
+        good, _, plain = broker.records("orders")
+        with pytest.raises(ValueError, match='it has no schema id, although the subject "orders-value" exists'):
+            _ = plain.value
+        assert (plain.value_text, plain.value_schema_id, good.key_schema_id) == ('{"id":1}', None, None)
+        assert good.value_schema_id == int.from_bytes(good.value_bytes[1:5], "big")
+
+
+@pytest.mark.parametrize("ottla_settings", [{"log.retention.ms": "-1"}])
+def test_a_timestamp_is_milliseconds_or_a_datetime(ottla_broker):
+    for timestamp in 0, datetime.fromisoformat("1970-01-01T01:00:01.001999+01:00"):
+        ottla_broker.produce("events", timestamp=timestamp)
+    assert [record.timestamp for record in ottla_broker.records("events")] == [0, 1001]
+
 
 @pytest.fixture(scope="class")
 def shared_broker():

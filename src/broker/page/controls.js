@@ -3,10 +3,10 @@
 import { control } from "./api.js";
 import { destroying, note, question, toned, typed, wide } from "./changes.js";
 import { h } from "./dom.js";
-import { act, announce, field, form, input, numberInput, numberOf, select, toggle } from "./forms.js";
+import { announce, changeButton, field, form, input, numberInput, numberOf, select, toggle } from "./forms.js";
 import { live } from "./poll.js";
 import { absent, counted, digits, duration, line, time } from "./text.js";
-import { badge, button, empty, footer, heading, section, table } from "./widgets.js";
+import { badge, empty, footer, heading, section, table } from "./widgets.js";
 
 const SELECTORS = /** @type {const} */ (["topic", "partition", "group", "transactional_id", "client_id", "node"]);
 const EFFECTS = [["error", "Error"], ["delay_ms", "Delay"], ["disconnect", "Disconnect"], ["lose_reply", "Lost reply"]];
@@ -71,11 +71,11 @@ function faultForm(node, changed) {
 
 /** @param {Fault[]} faults @param {() => unknown} changed */
 function faultTable(faults, changed) {
-  const remove = (/** @type {string} */ path, /** @type {string} */ message) => () => act(async () => {
+  const remove = (/** @type {string} */ path, /** @type {string} */ message) => async () => {
     await control("DELETE", path);
     changed();
     return message;
-  });
+  };
   return [
     table("Faults", faults, (it) => it.id, [
       { title: "Fault", kind: "tight", cell: (it) =>
@@ -87,9 +87,9 @@ function faultTable(faults, changed) {
         it.for_ms && duration(it.for_ms)].filter(Boolean).join(", ") || absent() },
       { title: "Hits", kind: "number", cell: (it) => digits(it.hits) },
       { title: "", kind: "number", cell: (it) =>
-        button("Remove", remove(`faults/${it.id}`, `Fault ${it.id} is removed.`)) },
+        changeButton("Remove", remove(`faults/${it.id}`, `Fault ${it.id} is removed.`)) },
     ]),
-    footer(counted(faults.length, "fault"), button("Remove all", remove("faults", "All faults are removed."))),
+    footer(counted(faults.length, "fault"), changeButton("Remove all", remove("faults", "All faults are removed."))),
   ];
 }
 

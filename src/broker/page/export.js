@@ -1,8 +1,8 @@
 // Saves the records that a search or a filter selects, as JSON Lines or CSV.
 //
 // Records of aborted and open transactions are omitted. JSON Lines has other bytes than text in `key_base64` or
-// `value_base64`, and writes JSON that a seed would reject as text or Base64. In CSV, the last two columns say
-// whether the key and the value are text, JSON, a number or Base64.
+// `value_base64`, and writes JSON that a seed would reject or change as text or Base64. In CSV, the last two
+// columns say whether the key and the value are text, JSON, a number or Base64.
 
 import { ask, Failure } from "./api.js";
 import { asText, compact, decode, isJson, isStrict, save } from "./bytes.js";
@@ -17,19 +17,20 @@ const FILE_BYTES_MAX = 256 * 1024 ** 2;
 const CSV_COLUMNS = "partition,offset,timestamp,key,value,headers,key_format,value_format";
 // A spreadsheet runs such a cell as a formula. The apostrophe is among them so that one can always be taken off again.
 const FORMULA = /^(?:\s*[=+\-@＝＋－＠]|['\t\r\n])/;
+// With another separator than the comma, quotes do not protect a text, and a cell may begin inside it.
+const INNER_FORMULA = /[;|\t\r\n](?=[ "]*[=+\-@＝＋－＠]|')/g;
 
-/**
- * @type {Record<string, { title: string, about: string, suffix: string, head: string,
- *   write: (record: KafkaRecord, topic: string) => string }>}
- */
+/** @typedef {(record: KafkaRecord, topic: string, withSubject: string[]) => string} Write */
+
+/** @type {Record<string, { title: string, about: string, suffix: string, head: string, write: Write }>} */
 const FORMATS = {
   json: {
-    title: "JSON Lines", suffix: "jsonl", head: "", write: (record, topic) => jsonLine(record, topic, readable),
-    about: "One record a line, with JSON and decoded records as JSON. A seed loads it as records_file.",
+    title: "JSON Lines", suffix: "jsonl", head: "", write: jsonLines(nested),
+    about: "One record a line, with JSON and decoded records as JSON, or as Base64 if JSON would lose data. "
+      + "A seed loads it as records_file.",
   },
   exact: {
-    title: "JSON Lines, exact bytes", suffix: "jsonl", head: "",
-    write: (record, topic) => jsonLine(record, topic, exact),
+    title: "JSON Lines, exact bytes", suffix: "jsonl", head: "", write: jsonLines(() => null),
     about: "One record a line, as text or Base64. A seed that loads it as records_file writes the same bytes.",
   },
   csv: {
@@ -103,8 +104,7 @@ export function openExport(selected, begin, beginning, viewSignal) {
 
 /**
  * Reads the next records, and moves `state` past them. A call that fails leaves it as it was.
- * @param {Selected} selected @param {ExportState} state @param {(record: KafkaRecord, topic: string) => string} write
- * @param {AbortSignal} signal
+ * @param {Selected} selected @param {ExportState} state @param {Write} write @param {AbortSignal} signal
  */
 async function readOn(selected, state, write, signal) {
   const { from, until } = state;
@@ -118,7 +118,7 @@ async function readOn(selected, state, write, signal) {
     throw new Failure(413, `Offset ${cut.offset} of partition ${cut.partition} has a field of more than 16 MiB `
       + "(less on a node with under 1 GiB of memory), or too many headers. Leave it out with a filter.");
   }
-  const part = new Blob([committed.map((record) => write(record, selected.topic)).join("")]);
+  const part = new Blob([committed.map((record) => write(record, selected.topic, answer.with_subject)).join("")]);
   state.from = { cursor: answer.cursor };
   state.until ??= answer.ends;
   state.scanned += answer.scanned;
@@ -151,18 +151,42 @@ function exact(name, bytes) {
   return text === null ? `"${name}_base64":"${bytes.base64}"` : `"${name}":${JSON.stringify(text)}`;
 }
 
-/** The same with JSON as it is written, so that its numbers stay. @param {string} name @param {Bytes | null} bytes */
-function readable(name, bytes) {
-  const text = bytes && (bytes.decoded ?? asText(decode(bytes), bytes.size));
-  const isNested = text && (bytes?.decoded !== undefined || /^\s*[{[]/.test(text)) && isJson(text) && isStrict(text);
-  return isNested ? `"${name}":${compact(text)}` : exact(name, bytes);
+/** The JSON as it is written, so that its numbers stay, or null if a seed would change it. @param {Bytes} bytes */
+function nested(bytes) {
+  // A seed would read a decoded null as a missing key or value.
+  if (bytes.inexact || bytes.decoded === "null") return null;
+  const text = bytes.decoded ?? asText(decode(bytes), bytes.size);
+  const isNested = text && (bytes.decoded !== undefined || /^\s*[{[]/.test(text)) && isJson(text) && isStrict(text);
+  return isNested ? named(compact(text), bytes.later_message) : null;
 }
 
-/** @param {KafkaRecord} record @param {string} topic @param {typeof exact} member */
-function jsonLine({ partition, offset, timestamp, key, value, headers }, topic, member) {
-  const place = JSON.stringify({ topic, partition, offset, timestamp: timestamp < 0 ? undefined : timestamp });
-  const all = headers.map((it) => `{"key":${JSON.stringify(it.name)},${exact("value", it.value)}}`);
-  return `${place.slice(0, -1)},${member("key", key)},${member("value", value)},"headers":[${all.join(",")}]}\n`;
+/** Adds the name of a Protobuf message, because a seed would use the first. @param {string} json @param {string} [name] */
+function named(json, name) {
+  if (!name || json.startsWith('{"@type":')) return json;
+  return `{"@type":${JSON.stringify(name)}${json === "{}" ? "" : ","}${json.slice(1)}`;
+}
+
+/** @param {typeof nested} asJson @returns {Write} */
+function jsonLines(asJson) {
+  return (record, topic, withSubject) => {
+    const { partition, offset, timestamp } = record;
+    const place = JSON.stringify({ topic, partition, offset, timestamp: timestamp < 0 ? undefined : timestamp });
+    let { headers } = record;
+    const members = /** @type {const} */ (["key", "value"]).map((name) => {
+      const bytes = record[name];
+      const json = bytes && asJson(bytes);
+      if (json !== null && bytes?.decoded !== undefined) {
+        // A seed puts the schema id before the data. A deserializer would prefer the header, and read the id as data.
+        headers = headers.filter((it) => it.name !== `__${name}_schema_id`);
+      } else if (bytes && withSubject.includes(name)) {
+        // A seed would encode text and JSON, although this record's producer did not.
+        return `"${name}_base64":"${bytes.base64}"`;
+      }
+      return json === null ? exact(name, bytes) : `"${name}":${json}`;
+    });
+    const all = headers.map((it) => `{"key":${JSON.stringify(it.name)},${exact("value", it.value)}}`);
+    return `${place.slice(0, -1)},${members.join(",")},"headers":[${all.join(",")}]}\n`;
+  };
 }
 
 /** @param {KafkaRecord} record */
@@ -185,4 +209,5 @@ function csvField(bytes) {
 }
 
 /** @param {string} text */
-const quoted = (text) => `"${FORMULA.test(text) ? "'" : ""}${text.replaceAll('"', '""')}"`;
+const quoted = (text) =>
+  `"${FORMULA.test(text) ? "'" : ""}${text.replace(INNER_FORMULA, "$&'").replaceAll('"', '""')}"`;

@@ -6,6 +6,8 @@ import { problem } from "./widgets.js";
 
 const TOAST_MS = 6000;
 let toastTimer = 0;
+/** The buttons whose work runs. An attribute would not survive `patch`. @type {WeakSet<Element>} */
+const busy = new WeakSet();
 
 /** @param {string} label @param {HTMLElement} control */
 export function field(label, control) {
@@ -44,25 +46,56 @@ export function toggle(label, checked, changed) {
  */
 export function form(verb, submit, ...fields) {
   const outcome = h("div", { role: "status" });
-  let busy = false;
-  const onsubmit = async (/** @type {Event} */ event) => {
+  const primary = h("button", { class: "primary", onclick: ignoreRepeat }, verb);
+  const onsubmit = (/** @type {Event} */ event) => {
     event.preventDefault();
-    if (busy) return;
-    busy = true;
-    patch(outcome);
-    patch(outcome, await attempt(submit));
-    busy = false;
+    return once(primary, async () => {
+      patch(outcome);
+      const said = await attempt(submit);
+      // The user may have closed the form in the meantime.
+      if (outcome.isConnected) patch(outcome, said);
+      else if (said.textContent) toast(said);
+    });
   };
-  return h("form", { class: "form", onsubmit }, fields,
-    h("div", { class: "submit" }, h("button", { class: "primary" }, verb), outcome));
+  return h("form", { class: "form", onsubmit, onkeydown: ignoreRepeat }, fields,
+    h("div", { class: "submit" }, primary, outcome));
 }
 
 /**
- * Does what a button stands for, and says at the edge of the window how it went.
- * @param {() => Promise<Child>} action
+ * A button that makes a change without a form, and says at the edge of the window how it went.
+ * @param {string} label @param {() => Promise<Child>} action
  */
-export async function act(action) {
-  toast(await attempt(action));
+export function changeButton(label, action) {
+  const onclick = (/** @type {MouseEvent} */ event) => {
+    ignoreRepeat(event);
+    if (event.defaultPrevented) return;
+    return once(/** @type {Element} */ (event.currentTarget), async () => toast(await attempt(action)));
+  };
+  return h("button", { type: "button", onclick, onkeydown: ignoreRepeat }, label);
+}
+
+/**
+ * Cancels the second click of a double click, and an Enter that is held down. The node often responds between the two,
+ * and another button may then be in the same place.
+ * @param {MouseEvent | KeyboardEvent} event
+ */
+function ignoreRepeat(event) {
+  const isRepeat = event instanceof KeyboardEvent
+    ? event.repeat && event.key === "Enter" && !(event.target instanceof HTMLTextAreaElement) : event.detail > 1;
+  if (isRepeat) event.preventDefault();
+}
+
+/** Runs `work`, unless the earlier work of this button still runs. @param {Element} button @param {() => unknown} work */
+async function once(button, work) {
+  if (busy.has(button)) return;
+  busy.add(button);
+  button.ariaDisabled = "true";
+  try {
+    await work();
+  } finally {
+    busy.delete(button);
+    button.ariaDisabled = null;
+  }
 }
 
 /**

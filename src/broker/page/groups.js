@@ -3,8 +3,8 @@
 import { ask, control } from "./api.js";
 import { blockerNotices } from "./blockers.js";
 import { diagnosesOf } from "./diagnoses.js";
-import { act } from "./forms.js";
-import { groupsNotice, groupsTable, lagSum } from "./lag.js";
+import { changeButton } from "./forms.js";
+import { groupsNotice, groupsTable, lagSum, unreadAge } from "./lag.js";
 import { listView, paged } from "./list.js";
 import { isIncomplete } from "./missing.js";
 import { groupActions } from "./offsets.js";
@@ -12,7 +12,7 @@ import { lagPlot } from "./plot.js";
 import { live } from "./poll.js";
 import { rebalancesSection } from "./rebalances.js";
 import { absent, counted, digits, line, number } from "./text.js";
-import { assigned, button, empty, facts, heading, link, notice, section, state, table, trail } from "./widgets.js";
+import { assigned, empty, facts, heading, link, notice, section, state, table, trail } from "./widgets.js";
 
 /** @param {Scope} scope */
 export function groupsView(scope) {
@@ -39,6 +39,7 @@ export function groupView({ node, query, signal }, name) {
     return [
       facts(
         ["Lag", lagSum(group)],
+        ["Oldest unread", unreadAge(group)],
         ["Members", number(group.members.length)],
         ["Type", group.type],
         ["State", state(group.state)]),
@@ -60,7 +61,7 @@ export function groupView({ node, query, signal }, name) {
     refresh();
     return "The rebalance has begun.";
   };
-  const rebalanceButton = button("Force a rebalance", () => act(rebalance));
+  const rebalanceButton = changeButton("Force a rebalance", rebalance);
   rebalanceButton.hidden = true;
   return [heading(trail("groups", "Groups", name), node.controls && rebalanceButton,
     groupActions(signal, name, refresh)), diagnosesOf(signal, "groups", name), element, rebalances.element];
@@ -91,6 +92,7 @@ function offsets({ type, offsets, members }, slice) {
     { title: "End offset", kind: "number", cell: (it) => number(it.end) },
     { title: "Lag", kind: "number", by: (it) => it.lag, cell: ({ lag, start, end }) =>
       (lag === null && start !== null && end !== null ? absent(`up to ${digits(end - start)}`) : number(lag)) },
+    { title: "Oldest unread", kind: "number", by: (it) => it.age_ms, cell: unreadAge },
   ], slice);
 }
 

@@ -77,7 +77,7 @@ export function searchBox({ query, signal }, label, changed) {
   box.oninput = () => {
     clearTimeout(timer);
     timer = setTimeout(() => {
-      remember(query, { search: box.value });
+      remember(query, { search: box.value.trim() });
       changed();
     }, TYPING_MS);
   };

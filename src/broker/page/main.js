@@ -7,6 +7,7 @@ import { brokersView, brokerView } from "./brokers.js";
 import { noteNode } from "./changes.js";
 import { clientsView } from "./clients.js";
 import { controlsView } from "./controls.js";
+import { deletedView } from "./deleted.js";
 import { diagnosesView, watchDiagnoses } from "./diagnoses.js";
 import { h, nodes, part, patch } from "./dom.js";
 import { field, form, input } from "./forms.js";
@@ -22,10 +23,13 @@ import { transactionsView } from "./transactions.js";
 import { badge, button, empty, heading, problem } from "./widgets.js";
 
 /**
- * @type {{ id: string, title: string, all: (scope: Scope) => Child, one?: (scope: Scope, name: string) => Child }[]}
+ * A section with a `parent` is reached from that one, and has no link in the navigation.
+ * @type {{ id: string, title: string, all: (scope: Scope) => Child, one?: (scope: Scope, name: string) => Child,
+ *   parent?: string }[]}
  */
 const SECTIONS = [
   { id: "topics", title: "Topics", all: topicsView, one: topicView },
+  { id: "deleted", title: "Deleted topics", all: deletedView, parent: "topics" },
   { id: "groups", title: "Groups", all: groupsView, one: groupView },
   { id: "schemas", title: "Schemas", all: schemasView, one: subjectView },
   { id: "transactions", title: "Transactions", all: transactionsView },
@@ -102,8 +106,9 @@ function enter(answer) {
 function show(node) {
   const { section, name, query } = current();
   const found = SECTIONS.find(({ id }) => id === section);
-  patch(part("header nav"), SECTIONS.filter(({ id }) => (id === "controls" || id === "schemas" ? node[id] : true))
-    .map(({ id, title }) => h("a", { href: address(id), "aria-current": id === section && "page" }, title)));
+  const linked = SECTIONS.filter(({ id, parent }) => (id === "controls" || id === "schemas" ? node[id] : !parent));
+  patch(part("header nav"), linked.map(({ id, title }) =>
+    h("a", { href: address(id), "aria-current": id === (found?.parent ?? section) && "page" }, title)));
   replace(name === undefined ? found?.title ?? "Not found" : plain(name), (signal) => {
     const content = name === undefined
       ? found?.all({ node, query, signal }) : found?.one?.({ node, query, signal }, name);

@@ -7,7 +7,7 @@ import { announce, field, form, input, numberInput, numberOf, select } from "./f
 import { openProducer } from "./produce.js";
 import { address } from "./route.js";
 import { settingsEditor } from "./settings.js";
-import { absent, counted, line, number, sum } from "./text.js";
+import { absent, counted, duration, line, number, sum } from "./text.js";
 import { drawer, facts } from "./widgets.js";
 
 /** Another value of these may let the broker delete records. */
@@ -15,7 +15,8 @@ const DELETING_KEYS =
   /retention\.|^cleanup\.policy|^min\.compaction\.lag|^remote\.(storage\.enable|log\.delete\.on\.disable)/;
 
 /** @param {Scope} scope */
-export const createButton = ({ node }) => node.writes && toned("Create a topic", openCreator, "primary");
+export const createButton = ({ node }) =>
+  node.writes && node.may_create_topics && toned("Create a topic", openCreator, "primary");
 
 /** @param {Scope} scope @param {string} name @param {() => unknown} changed */
 export function topicActions({ signal }, name, changed) {
@@ -39,7 +40,7 @@ export function openCreator() {
       const config = Object.fromEntries(editor.changes());
       const body = { topic, partitions: numberOf(partitions), replicas: numberOf(replicas), config };
       await write("create_topic", body).catch((error) => {
-        // The permission may be for some names only, so the button is there for everybody.
+        // The permission may be for some names only, so the button does not promise this one.
         if (error.status === 403) error.message += " You need the permission CREATE on this name, or on the cluster.";
         throw error;
       });
@@ -125,16 +126,26 @@ function askToEmpty(name, load, changed) {
 function askToDelete(name, load) {
   question(["Delete ", line(name), "?"], async () => {
     const topic = await load();
+    const preview = await write("preview_deletion", { topic: name, id: topic.id });
     const submit = async () => {
       await write("delete_topic", { topic: name, id: topic.id });
       announce(["The topic ", line(name), " is deleted."], address("topics"));
       return null;
     };
     return [summary(topic), destroying("Delete the topic", submit,
-      note("The topic is deleted for good, with its records, its configuration and the offsets of its groups."),
+      note("The topic is deleted with its records, its configuration and the offsets of its groups. ",
+        undoing(preview)),
       name === "_schemas" && warning("It holds every schema of the registry."),
       typed("Type the topic’s name", name))];
   });
+}
+
+/** Says whether a deletion can be undone. @param {Changes["preview_deletion"]} preview */
+function undoing({ kept_ms, free_percent, is_active_controller }) {
+  if (kept_ms === null) return "This cannot be undone.";
+  return [`It can be undeleted for ${duration(kept_ms)}, unless `,
+    free_percent > 0 ? `less than ${free_percent} % of a disk is free.` : "a disk becomes full.",
+    !is_active_controller && " That assumes that the active controller has this node’s settings."];
 }
 
 /** @param {Topic} topic */

@@ -140,7 +140,7 @@ function filterBar(query, follows, changed, exportAll) {
       partition: partition.value,
       from: isLatest ? "" : from.value,
       at: from.value === "offset" ? offset.value : from.value === "time" ? new Date(moment.value).getTime() || "" : "",
-      search: search.value,
+      search: search.value.trim(),
       filter: filter.value.trim(),
       follow: isLatest && !follow.box.checked ? 0 : "",
     });
@@ -154,7 +154,8 @@ function filterBar(query, follows, changed, exportAll) {
   partition.onchange = from.onchange = offset.onchange = moment.onchange = apply;
   for (const box of [search, filter]) box.oninput = () => box.value || apply();
   const exportButton = button("Export", () => {
-    const isApplied = search.value === (query.get("search") ?? "") && filter.value === (query.get("filter") ?? "");
+    const isApplied = search.value.trim() === (query.get("search") ?? "")
+      && filter.value.trim() === (query.get("filter") ?? "");
     if (!isApplied) apply();
     exportAll();
   });

@@ -60,7 +60,7 @@ function registration(latest) {
       element.closest("dialog")?.close();
     } catch (error) {
       // The check has the same reasons, one by one.
-      if (!(error instanceof Failure && error.status === 409) || await check()) throw error;
+      if (!(error instanceof Failure && error.status === 409) || !element.isConnected || await check()) throw error;
     }
     return null;
   };

@@ -25,7 +25,7 @@ export function topicsView(scope) {
   const condition = CONDITION_IDS.find((id) => id === scope.query.get("condition"));
   return listView(scope, "Topics", {
     none: condition ? `No partition is ${CONDITIONS[condition].label} now.` : (signal) => welcome(scope, signal),
-    action: createButton(scope),
+    action: [h("a", { href: address("deleted") }, "Deleted topics"), createButton(scope)],
     flag: condition ? undefined : ["internal", "Internal topics"],
     lead: condition && notice(`Only topics with a partition that is ${CONDITIONS[condition].label} are listed. `,
       `${CONDITIONS[condition].meaning} `, h("a", { href: address("topics") }, "Show all topics")),

@@ -1,11 +1,11 @@
 // The transactional ids, with the state of each one's last transaction.
 
 import { ask, control } from "./api.js";
-import { act } from "./forms.js";
+import { changeButton } from "./forms.js";
 import { listView } from "./list.js";
 import { coordinatorNotice, isIncomplete } from "./missing.js";
 import { duration, line, time } from "./text.js";
-import { assigned, button, state, table } from "./widgets.js";
+import { assigned, state, table } from "./widgets.js";
 
 /** @type {Column<Transaction>[]} */
 const COLUMNS = [
@@ -35,7 +35,7 @@ export function transactionsView(scope) {
 }
 
 /** @param {string} id */
-export const fenceButton = (id) => button("Fence", () => act(() => fence(id)));
+export const fenceButton = (id) => changeButton("Fence", () => fence(id));
 
 /** @param {string} id */
 async function fence(id) {

@@ -20,7 +20,8 @@ type Slice = [start: number, end: number];
 
 interface NodeInfo {
   node_id: number; cluster_id: string; version: string; kafka_version: string; user: string | null; controls: boolean;
-  writes: boolean; schemas: boolean; now_ms: number; ahead_ms: number; apis: string[]; errors: string[];
+  writes: boolean; may_create_topics: boolean; schemas: boolean; now_ms: number; ahead_ms: number; apis: string[];
+  errors: string[];
 }
 interface Broker { id: number; endpoints: string[]; rack: string | null; fenced: boolean; leaders: number;
   replicas: number }
@@ -67,6 +68,11 @@ interface TopicRow {
   name: string; internal: boolean; partitions: number; replication_factor: number;
   conditions: Record<Condition, number>; offline_replicas: number; records: number | null; size: number | null;
 }
+/** `without_log` counts the partitions of which no running broker has a log. */
+interface DeletedTopic {
+  name: string; id: string; partitions: number; size: number; without_log: number; deleted_ms: number;
+  expires_ms: number; deleted_by: string;
+}
 interface Partition { partition: number; leader: number; replicas: number[]; isr: number[]; start: number | null;
   end: number | null; size: number | null; condition: Condition | null; unread: boolean; offline_replicas: number[] }
 interface Setting {
@@ -81,11 +87,16 @@ interface Topic { name: string; id: string; configs: Setting[]; partitions: Part
 interface Bytes {
   size: number; base64: string; schema_id?: number; schema_context?: string; decoded?: string; decode_error?: string;
   too_large_to_decode?: boolean;
+  /** Why encoding `decoded` would give other data. */
+  inexact?: string;
+  /** The name of its Protobuf message, unless that is the schema's first. */
+  later_message?: string;
   number?: { type: "int" | "long" | "double"; digits: string };
 }
 interface KafkaRecord {
   partition: number; offset: number; timestamp: number; key: Bytes | null; value: Bytes | null;
-  headers: { name: string; value: Bytes | null }[]; header_count: number; producer_id: number;
+  /** Only a name that is not UTF-8 has `name_base64`. */
+  headers: { name: string; name_base64?: string; value: Bytes | null }[]; header_count: number; producer_id: number;
   transaction: null | "committed" | "aborted" | "pending"; marker: null | "commit" | "abort";
 }
 type Cursor = Record<string, number>;
@@ -95,6 +106,8 @@ interface Selected { topic: string; partition?: number; search?: string; filter?
 interface Records {
   records: KafkaRecord[]; before: Cursor; cursor: Cursor; ends: Cursor; older: number; newer: number; scanned: number;
   unavailable: number[]; failure?: string | null;
+  /** In an export, `key` and `value` if the topic has such a subject. */
+  with_subject: string[];
 }
 interface ExportState {
   from: From; until: Cursor | undefined; files: number; scanned: number; left: number; written: number;
@@ -102,12 +115,12 @@ interface ExportState {
 }
 interface Assigned { topic: string; partitions: number[] }
 interface GroupRow { name: string; type: string; state: string; members: number | null; lag: number | null;
-  partial: boolean }
+  partial: boolean; age_ms: number | null }
 interface Group {
-  name: string; type: string; state: string; lag: number | null; partial: boolean;
+  name: string; type: string; state: string; lag: number | null; partial: boolean; age_ms: number | null;
   members: { id: string; client_id: string; host: string; assignment: Assigned[] }[];
   offsets: { topic: string; partition: number; committed: number | null; start: number | null; end: number | null;
-    lag: number | null; member: number | null }[];
+    lag: number | null; age_ms: number | null; member: number | null }[];
   history: [time: number, lag: number, partial: boolean][]; history_truncated: boolean; blockers: Blocker[];
 }
 /** An open transaction that holds a group back. Without an id it stands for all that are unknown to the user. */
@@ -138,7 +151,7 @@ interface Fault {
 /** The schema by which a key or a value is written. */
 interface Serializer {
   id: number; type: string; subject: string | null; version: number | null; example: string; message: string | null;
-  messages: string[];
+  messages: string[]; has_written_id: boolean;
 }
 /** What the node answers under /api/write/. */
 interface Changes {
@@ -148,7 +161,9 @@ interface Changes {
   configure_topic: {};
   add_partitions: {};
   empty_topic: {};
+  preview_deletion: { kept_ms: number | null; free_percent: number; is_active_controller: boolean };
   delete_topic: {};
+  undelete_topic: { is_restored: boolean; missing: string[]; is_expired: boolean; expiring: number[] };
   serializer: { schema: Serializer | null };
   produce: { partition: number; offset: number };
   preview_offsets: { state: string; offsets: {
@@ -173,6 +188,7 @@ interface Answers {
   acls: { has_authorizer: boolean; total: number; acls: Acl[] };
   topics: { total: number; topics: TopicRow[]; unread: number };
   topic: Topic;
+  deleted: { total: number; topics: DeletedTopic[]; low_on_space: number[] };
   consumers: { groups: GroupRow[]; missing: Missing };
   records: Records;
   record: KafkaRecord;

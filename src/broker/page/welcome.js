@@ -5,9 +5,13 @@ import { toned } from "./changes.js";
 import { h } from "./dom.js";
 import { openCreator } from "./manage.js";
 import { block } from "./text.js";
+import { empty } from "./widgets.js";
 
 /** @param {Scope} scope @param {AbortSignal} signal */
 export async function welcome({ node }, signal) {
+  if (!node.may_create_topics) {
+    return empty("There is no topic that you may see. Ask an administrator for the permission DESCRIBE or CREATE.");
+  }
   const { brokers } = await ask("brokers", {}, signal);
   const [listeners, servers] = [listenersOf(brokers), bootstrapServers(brokers)];
   const tool = (/** @type {string} */ name) => `ottla kafka-${name} --bootstrap-server ${servers} --topic orders`;

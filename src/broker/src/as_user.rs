@@ -10,12 +10,13 @@ use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, Request, StrBytes};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_config::SecurityProtocol;
+use ottla_metadata::requests::undelete::{UndeleteRequest, UndeleteResponse};
 use ottla_protocol::api::PEER;
 use ottla_protocol::header::RequestHeader;
 use ottla_protocol::messages::EnvelopeResponse;
 use ottla_server::access::authorization::Caller;
 use ottla_server::access::listeners::Guard;
-use ottla_server::handlers::delegated;
+use ottla_server::handlers::{self, delegated};
 use ottla_server::limits::connection_limits::Activity;
 use ottla_server::node::Node;
 use ottla_server::quorum::envelope::{self, Body, Sender};
@@ -24,7 +25,7 @@ use ottla_server::request::reply::{Reply, body_position};
 use std::sync::Arc;
 use std::time::Duration;
 
-const CLIENT_ID: &str = "ottla-ui";
+pub(crate) const CLIENT_ID: &str = "ottla-ui";
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 /// Sends `request` to `broker` on behalf of `caller`. Address a controller request to this node, which forwards it.
@@ -38,35 +39,49 @@ pub(crate) async fn ask<R: Request>(
     let mut bytes = BytesMut::new();
     request.encode(&mut bytes, version).map_err(|_| ApiError::bare(KafkaError::InvalidRequest))?;
     let body = Body { api_key: R::KEY, version, bytes: bytes.freeze() };
+    let mut response = match broker == node.id {
+        true => ask_here(node, caller, body).await.ok_or(ApiError::bare(KafkaError::UnknownServerError))?,
+        false => Box::pin(ask_there(node, caller, broker, &body)).await?,
+    };
+    R::Response::decode(&mut response, version).map_err(|_| ApiError::bare(KafkaError::UnknownServerError))
+}
+
+/// Serves a request of `ottla undelete` on behalf of `caller`.
+pub(crate) async fn undelete(
+    node: &Arc<Node>,
+    caller: &Caller,
+    request: UndeleteRequest,
+) -> Result<UndeleteResponse, ApiError> {
+    let context = context(node, caller, PEER, 0, 0);
+    Box::pin(handlers::undelete::respond(&context, request)).await
+}
+
+async fn ask_here(node: &Arc<Node>, caller: &Caller, Body { api_key, version, bytes }: Body) -> Option<Bytes> {
+    let context = context(node, caller, api_key, version, bytes.len());
+    let Reply::Frame(frame) = apis::by_key(api_key)?.start(context, bytes).await else { return None };
+    Some(frame.slice(body_position(api_key, version).min(frame.len())..))
+}
+
+/// Returns the context that a request would have on a connection of `caller`.
+fn context(node: &Arc<Node>, caller: &Caller, api_key: i16, api_version: i16, bytes: usize) -> RequestContext {
+    let guard = Guard { protocol: SecurityProtocol::Plaintext, tls: None, sasl: None, failure_delay: Duration::ZERO };
+    let listener = node.config.inter_broker_listener.as_str().into();
+    let connection = ConnectionInfo::new(node, listener, (caller.address, 0).into(), Arc::new(guard), Activity::new());
+    let connection = Arc::new(ConnectionInfo { apis: apis::APIS, ..connection });
+    connection.admit(caller.clone());
+    let client_id = Some(StrBytes::from_static_str(CLIENT_ID));
+    RequestContext::new(&connection, RequestHeader { api_key, api_version, correlation_id: 0, client_id }, bytes)
+}
+
+async fn ask_there(node: &Node, caller: &Caller, broker: i32, body: &Body) -> Result<Bytes, ApiError> {
     let sender = Sender {
         principal: caller.principal.clone(),
         address: caller.address,
         has_delegation_token: caller.has_delegation_token,
         client_id: Some(StrBytes::from_static_str(CLIENT_ID)),
     };
-    let mut response = match broker == node.id {
-        true => ask_here(node, sender, body).await.ok_or(ApiError::bare(KafkaError::UnknownServerError))?,
-        false => Box::pin(ask_there(node, broker, &sender, &body)).await?,
-    };
-    R::Response::decode(&mut response, version).map_err(|_| ApiError::bare(KafkaError::UnknownServerError))
-}
-
-async fn ask_here(node: &Arc<Node>, sender: Sender, Body { api_key, version, bytes }: Body) -> Option<Bytes> {
-    let Sender { principal, address, has_delegation_token, client_id } = sender;
-    let guard = Guard { protocol: SecurityProtocol::Plaintext, tls: None, sasl: None, failure_delay: Duration::ZERO };
-    let listener = node.config.inter_broker_listener.as_str().into();
-    let connection = ConnectionInfo::new(node, listener, (address, 0).into(), Arc::new(guard), Activity::new());
-    let connection = Arc::new(ConnectionInfo { apis: apis::APIS, ..connection });
-    connection.admit(Caller { principal, address, has_delegation_token });
-    let header = RequestHeader { api_key, api_version: version, correlation_id: 0, client_id };
-    let context = RequestContext::new(&connection, header, bytes.len());
-    let Reply::Frame(frame) = apis::by_key(api_key)?.start(context, bytes).await else { return None };
-    Some(frame.slice(body_position(api_key, version).min(frame.len())..))
-}
-
-async fn ask_there(node: &Node, broker: i32, sender: &Sender, body: &Body) -> Result<Bytes, ApiError> {
     let malformed = || ApiError::bare(KafkaError::UnknownServerError);
-    let call = delegated::encode(sender, body).ok_or_else(malformed)?;
+    let call = delegated::encode(&sender, body).ok_or_else(malformed)?;
     let mut reply = node.admin_brokers.call(broker, PEER, &call, RESPONSE_BYTES_MAX).await.map_err(|error| {
         let why = match error {
             KafkaError::BrokerNotAvailable if broker < 0 => "There is no leader now.".to_owned(),

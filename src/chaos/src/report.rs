@@ -50,6 +50,9 @@ struct Fault {
     kind: &'static str,
     api: String,
     client_id: String,
+    /// The group, topic or transactional id.
+    #[serde(skip)]
+    subject: Option<String>,
     text: String,
 }
 
@@ -85,18 +88,26 @@ impl Report {
             let since = period.start(history);
             let injected = if period == Period::SinceReset { &history.counts_since_reset } else { &history.counts };
             injected.iter().for_each(|(kind, count)| *counts.entry(kind.clone()).or_default() += count);
-            let mut list = |at: Stamp, kind, api: &str, client_id: &str, it: &dyn Display| {
+            let mut list = |at: Stamp, kind, api: &str, client_id: &str, name: Option<&Name>, it: &dyn Display| {
                 let (time_ms, api, client_id) = (at / 1000, api.to_owned(), client_id.to_owned());
                 let place = if nodes.len() > 1 { format!(" node {node}:") } else { String::new() };
                 let text = format!("[{}]{place} {it}", format_time(time_ms));
-                faults.push(Fault { time_ms, node: *node, kind, api, client_id, text });
+                faults.push(Fault {
+                    time_ms,
+                    node: *node,
+                    kind,
+                    api,
+                    client_id,
+                    subject: name.map(Name::to_string),
+                    text,
+                });
             };
             for (at, it) in history.faults.iter().filter(|(at, it)| *at > since && may_describe(&it.resource)) {
-                list(*at, it.kind.name(), &it.api, &it.client_id, it);
+                list(*at, it.kind.name(), &it.api, &it.client_id, Some(&it.resource), it);
             }
             for (at, it) in history.races.iter().filter(|(at, it)| *at > since && it.resource.iter().all(may_describe))
             {
-                list(*at, it.race.name(), &it.api, &it.client_id, it);
+                list(*at, it.race.name(), &it.api, &it.client_id, it.resource.as_ref(), it);
                 races.insert(it.race);
             }
             let mut add = |at: Stamp, effect, names: &[Name], text| {
@@ -172,6 +183,7 @@ fn hint(race: Race) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::history::LostRace;
     use crate::{Injected, Kind, Kinds, Recorder};
     use ottla_diagnostics::TopicPartition;
 
@@ -281,6 +293,25 @@ mod tests {
         assert!(text.lines().count() <= 20 && !text.contains("delay: "), "{text}");
         assert!(text.contains("(246 more like these)") && text.contains("and 40 more."), "{text}");
         assert_eq!(spared.len(), 50);
+    }
+
+    #[test]
+    fn harmless_faults_displace_neither_one_with_an_effect_nor_a_rare_one() {
+        let (mut leader, mut coordinator) = evicted(&[]);
+        leader.on_fetched((2, "b"), orders(), 10, true, 5);
+        let faults = [(Kind::Disconnect, "other"), (Kind::Evict, "g"), (Kind::Evict, "other")];
+        for (at, (kind, group)) in (10..).zip(faults) {
+            let (api, client_id, outcome) = Default::default();
+            coordinator
+                .on_injected(Injected { kind, api, client_id, resource: Name::Group(group.into()), outcome }, at);
+        }
+        for at in 20..35 {
+            let (api, client_id, resource, error, after_ms) = Default::default();
+            leader.on_race_lost(LostRace { race: Race::Markers, api, client_id, resource, error, after_ms }, at);
+        }
+        let text = report(&[&leader, &coordinator], Period::SinceStartup, &|_| true).text;
+        let times = Vec::from_iter(text.lines().filter_map(|it| Some(it.strip_prefix("  [")?.split_once(']')?.0)));
+        assert_eq!(times, ["11", "10", "12", "33", "34"], "{text}");
     }
 
     #[test]

@@ -1,13 +1,9 @@
 //! The options of `ottla accept-loss`. The command is in [`ottla_commands::accept_loss`].
 
-use crate::help;
+use crate::connection::Connection;
 use clap::{Args, value_parser};
 use ottla_commands::accept_loss::{self, Options};
 use std::process::ExitCode;
-
-/// Clap does not wrap the usage line.
-const USAGE: &str = "ottla accept-loss [OPTIONS] --bootstrap-server <HOST:PORT>
-                         --topic <NAME> --partition <N>";
 
 const AFTER_HELP: &str = "\
 Exit codes:
@@ -17,19 +13,10 @@ Exit codes:
   3  You did not confirm, so nothing was changed";
 
 #[derive(Debug, Args)]
-#[command(after_long_help = AFTER_HELP, override_usage = USAGE)]
+#[command(after_long_help = AFTER_HELP)]
 pub(crate) struct AcceptLossArguments {
-    /// Connect to these brokers.
-    ///
-    /// Separate the addresses with commas.
-    #[arg(long, value_name = "HOST:PORT", help_heading = help::CONNECTION)]
-    bootstrap_server: String,
-
-    /// Read client properties from this file.
-    ///
-    /// Use it for TLS and SASL, as with Kafka's tools.
-    #[arg(long, value_name = "FILE", help_heading = help::CONNECTION)]
-    command_config: Option<String>,
+    #[command(flatten)]
+    connection: Connection,
 
     /// The partition's topic.
     ///
@@ -47,6 +34,7 @@ pub(crate) struct AcceptLossArguments {
 }
 
 pub(crate) fn run(given: AcceptLossArguments) -> ExitCode {
-    let AcceptLossArguments { bootstrap_server, command_config, topic, partition, yes } = given;
+    let AcceptLossArguments { connection, topic, partition, yes } = given;
+    let (bootstrap_server, command_config) = (connection.bootstrap_server("accept-loss"), connection.command_config);
     accept_loss::run(&Options { bootstrap_server, command_config, topic, partition, is_confirmed: yes })
 }

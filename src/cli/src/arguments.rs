@@ -4,8 +4,8 @@ use crate::build_info::VERSION;
 use crate::configuration::Configuration;
 use crate::serve::NodeArguments;
 use crate::{
-    accept_loss, balance, cluster, completions, copy, doctor, janitor, recover_quorum, run, schema_registry, scripts,
-    strimzi,
+    accept_loss, balance, can_stop, cluster, completions, copy, doctor, janitor, recover_quorum, restore, run,
+    schema_registry, scripts, strimzi, undelete,
 };
 use clap::{Args, Parser, Subcommand};
 
@@ -58,10 +58,24 @@ pub(crate) enum Command {
     ///
     /// This changes nothing, and also works with Apache Kafka.
     Doctor(doctor::DoctorArguments),
+    /// Check whether a node can stop without an outage.
+    ///
+    /// A node can stop if its partitions keep min.insync.replicas, and the quorum its majority. This changes nothing,
+    /// and also works with Apache Kafka.
+    CanStop(can_stop::CanStopArguments),
     /// Copy a slice of a cluster into a seed.
     ///
     /// This reads records, schemas and group offsets from an Ottla or Apache Kafka cluster, and changes nothing there.
     Copy(copy::CopyArguments),
+    /// Write a copy into a running cluster.
+    ///
+    /// This restores the topics, settings and group offsets of `ottla copy`. It also works with Apache Kafka.
+    Restore(restore::RestoreArguments),
+    /// Bring back a deleted topic.
+    ///
+    /// A cluster keeps deleted topics for a day by default, and a development node keeps none. A topic returns with its
+    /// records, offsets and settings, and the offsets of its groups.
+    Undelete(undelete::UndeleteArguments),
     /// Balance replicas and leaders, or drain brokers.
     ///
     /// This prints a plan with the fewest replica moves, and --execute applies it. It also works with Apache Kafka.

@@ -1,6 +1,6 @@
 //! The options of `ottla balance`. The command is in [`ottla_commands::balance`].
 
-use crate::help;
+use crate::connection::Connection;
 use clap::{Args, value_parser};
 use ottla_commands::balance::{self, Options, Policy};
 use std::path::PathBuf;
@@ -22,17 +22,8 @@ const RATE_MIN: u64 = 1024;
 #[derive(Debug, Args)]
 #[command(after_long_help = AFTER_HELP)]
 pub(crate) struct BalanceArguments {
-    /// Connect to these brokers.
-    ///
-    /// Separate the addresses with commas.
-    #[arg(long, value_name = "HOST:PORT", help_heading = help::CONNECTION)]
-    bootstrap_server: String,
-
-    /// Read client properties from this file.
-    ///
-    /// Use it for TLS and SASL, as with Kafka's tools.
-    #[arg(long, value_name = "FILE", help_heading = help::CONNECTION)]
-    command_config: Option<String>,
+    #[command(flatten)]
+    connection: Connection,
 
     /// Move all replicas off this broker.
     ///
@@ -98,8 +89,8 @@ pub(crate) struct BalanceArguments {
 
 pub(crate) fn run(given: BalanceArguments) -> ExitCode {
     let options = Options {
-        bootstrap_server: given.bootstrap_server,
-        command_config: given.command_config,
+        bootstrap_server: given.connection.bootstrap_server("balance"),
+        command_config: given.connection.command_config,
         drain: given.drain.into_iter().collect(),
         execute: given.execute,
         json_file: given.reassignment_json_file,

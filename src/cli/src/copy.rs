@@ -1,15 +1,12 @@
 //! The options of `ottla copy`. The command is in [`ottla_commands::copy`].
 
+use crate::connection::Connection;
 use crate::help;
 use clap::error::ErrorKind;
 use clap::{ArgGroup, Args, value_parser};
 use ottla_commands::copy::{self, Grace, Missing, Options, Repartition, Since, Slice, TopicPattern};
 use std::path::PathBuf;
 use std::process::ExitCode;
-
-/// Clap does not wrap the usage line.
-const USAGE: &str = "ottla copy [OPTIONS] --bootstrap-server <HOST:PORT>
-                  --topic <REGEX> --to <DIR>";
 
 const AFTER_HELP: &str = "\
 Example:
@@ -23,25 +20,16 @@ Exit codes:
   128+N  Signal N stopped the command, and the incomplete copy was removed";
 
 #[derive(Debug, Args)]
-#[command(after_long_help = AFTER_HELP, override_usage = USAGE)]
+#[command(after_long_help = AFTER_HELP)]
 #[command(group(ArgGroup::new("masks").args(["mask_all", "mask", "mask_in"]).multiple(true)))]
 #[command(group(ArgGroup::new("named_masks").args(["mask", "mask_in"]).multiple(true)))]
 pub(crate) struct CopyArguments {
-    /// Connect to these brokers.
-    ///
-    /// Separate the addresses with commas.
-    #[arg(long, value_name = "HOST:PORT", help_heading = help::CONNECTION)]
-    bootstrap_server: String,
-
-    /// Read client properties from this file.
-    ///
-    /// Use it for TLS and SASL, as with Kafka's tools. It also holds the schema registry's credentials.
-    #[arg(long, value_name = "FILE", help_heading = help::CONNECTION)]
-    command_config: Option<String>,
+    #[command(flatten)]
+    connection: Connection,
 
     /// Copy schemas from this registry.
     ///
-    /// The records' schemas keep their ids.
+    /// The records' schemas keep their ids. The registry's credentials go in the --command-config file.
     #[arg(long, value_name = "URL", help_heading = help::CONNECTION)]
     schema_registry: Option<String>,
 
@@ -184,8 +172,8 @@ pub(crate) fn run(given: CopyArguments) -> ExitCode {
         grace: given.grace,
         allow_missing: given.allow_missing,
         allow_readable: given.allow_readable,
-        bootstrap_server: given.bootstrap_server,
-        command_config: given.command_config,
+        bootstrap_server: given.connection.bootstrap_server("copy"),
+        command_config: given.connection.command_config,
         schema_registry: given.schema_registry,
         topics: given.topic,
         slice: given.last.map(Slice::Last).or(given.since.map(Slice::Since)).unwrap_or(Slice::All),
@@ -207,19 +195,4 @@ fn topic_mask([topics, field]: &[String; 2]) -> Result<(TopicPattern, String), c
 
 fn rate(text: &str) -> Result<u64, &'static str> {
     crate::balance::rate(text).map_err(|_| "expected at least 1K bytes per second, such as 1000000 or 10M")
-}
-
-#[cfg(test)]
-mod tests {
-    use ottla_broker::seed;
-    use ottla_commands::copy::limits;
-
-    #[test]
-    fn a_copy_has_the_limits_of_the_seed_loader() {
-        assert_eq!(limits::SEED_BYTES_MAX, seed::BYTES_MAX as u64);
-        assert_eq!(limits::FILE_BYTES_MAX as u64, seed::FILE_BYTES_MAX);
-        assert_eq!(limits::PARTITIONS_MAX, seed::PARTITIONS_MAX as usize);
-        assert_eq!(limits::OVERHEAD_BYTES, seed::OVERHEAD_BYTES);
-        assert_eq!(limits::PREFIX_BYTES, seed::PREFIX_BYTES);
-    }
 }

@@ -22,7 +22,7 @@ type Group = (&'static str, &'static [&'static str]);
 const COMMAND_GROUPS: &[Group] = &[
     ("Configuration commands", &["config", "check"]),
     ("Development commands", &["run", "cluster", "copy", "schema-registry"]),
-    ("Operations commands", &["doctor", "balance", "accept-loss", "recover-quorum"]),
+    ("Operations commands", &["doctor", "can-stop", "balance", "undelete", "restore", "accept-loss", "recover-quorum"]),
     ("Shell commands", &["tools", "completions"]),
     (
         "Storage commands, as in kafka-storage",
@@ -53,6 +53,10 @@ const COMMON_OPTIONS: &[Group] = &[
             "repartition",
             "to",
         ],
+    ),
+    (
+        "restore",
+        &["bootstrap-server", "command-config", "schema-registry", "topic", "until", "no-groups", "as", "config"],
     ),
     (
         "run",

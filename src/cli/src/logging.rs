@@ -15,7 +15,7 @@ use tracing::subscriber::Interest;
 use tracing::{Event, Level, Metadata, Subscriber};
 use tracing_subscriber::Layer;
 use tracing_subscriber::fmt::format::Writer;
-use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter};
 use tracing_subscriber::layer::{Context, SubscriberExt};
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -47,7 +47,9 @@ where
 /// entry, or to send control sequences to the terminal that displays a failed test. Every continuation is indented,
 /// because an invisible character could precede a forged entry.
 fn write_message(out: &mut impl fmt::Write, message: &str) -> fmt::Result {
-    let mut letters = message.chars().peekable();
+    let (plain, rest) = message.split_at(message.bytes().take_while(|byte| matches!(byte, b' '..=b'~')).count());
+    out.write_str(plain)?;
+    let mut letters = rest.chars().peekable();
     while let Some(letter) = letters.next() {
         match letter {
             '\n' if letters.peek() != Some(&'\t') => out.write_str("\n\t")?,
@@ -97,6 +99,20 @@ impl<S: Subscriber> Layer<S> for Levels {
     }
 }
 
+struct Writers;
+
+impl MakeWriter<'_> for Writers {
+    type Writer = LineWriter;
+
+    fn make_writer(&self) -> LineWriter {
+        LineWriter::of("")
+    }
+
+    fn make_writer_for(&self, metadata: &Metadata<'_>) -> LineWriter {
+        LineWriter::of(metadata.target())
+    }
+}
+
 /// Installs the subscriber for the process, and starts the thread that writes its lines.
 pub(crate) fn init() -> io::Result<()> {
     let understood = std::env::var("OTTLA_LOG").ok().is_none_or(|spec| PROCESS.configure(&spec));
@@ -107,7 +123,7 @@ pub(crate) fn init() -> io::Result<()> {
         LINES.finish();
         report(panic);
     }));
-    let lines = tracing_subscriber::fmt::layer().event_format(KafkaLayout).with_writer(LineWriter::default);
+    let lines = tracing_subscriber::fmt::layer().event_format(KafkaLayout).with_writer(Writers);
     tracing_subscriber::registry().with(lines).with(Levels).init();
     if !understood {
         tracing::warn!(target: "kafka.Kafka$", "OTTLA_LOG has entries that are neither a level nor LOGGER=LEVEL.");

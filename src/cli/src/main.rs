@@ -8,10 +8,12 @@ mod accept_loss;
 mod arguments;
 mod balance;
 mod build_info;
+mod can_stop;
 mod chaos_flags;
 mod cluster;
 mod completions;
 mod configuration;
+mod connection;
 mod copy;
 mod doctor;
 mod environment;
@@ -22,12 +24,14 @@ mod logging;
 mod node_flags;
 mod parsing;
 mod recover_quorum;
+mod restore;
 mod run;
 mod schema_registry;
 mod scripts;
 mod serve;
 mod storage_tool;
 mod strimzi;
+mod undelete;
 mod unknown_command;
 
 use arguments::{Arguments, Command};
@@ -69,7 +73,10 @@ fn main() -> ExitCode {
         Some(Command::Cluster(given)) => cluster::run(given),
         Some(Command::AcceptLoss(given)) => accept_loss::run(given),
         Some(Command::Doctor(given)) => doctor::run(given),
+        Some(Command::CanStop(given)) => can_stop::run(given),
         Some(Command::Copy(given)) => copy::run(given),
+        Some(Command::Restore(given)) => restore::run(given),
+        Some(Command::Undelete(given)) => undelete::run(given),
         Some(Command::Balance(given)) => balance::run(given),
         Some(Command::RecoverQuorum(given)) => recover_quorum::run(given),
         Some(Command::Config(given)) => configuration::print_config(&given.options()),

@@ -1,6 +1,6 @@
 //! `ottla schema-registry` serves the brokers' schema registry at another address.
 
-use crate::help;
+use crate::connection::Connection;
 use clap::Args;
 use ottla_broker::boot::{Signals, write_ready_file};
 use ottla_broker::http;
@@ -17,11 +17,8 @@ pub(crate) const FILE_VARIABLE: &str = "OTTLA_SCHEMA_REGISTRY_FILE";
 
 #[derive(Debug, Args)]
 pub(crate) struct FrontArguments {
-    /// Connect to these brokers.
-    ///
-    /// Separate the addresses with commas. They must be Ottla brokers, but do not need --schema-registry.
-    #[arg(long, value_name = "HOST:PORT", help_heading = help::CONNECTION)]
-    bootstrap_server: String,
+    #[command(flatten)]
+    connection: Connection,
 
     /// Listen on this address.
     ///
@@ -29,15 +26,9 @@ pub(crate) struct FrontArguments {
     #[arg(long, value_name = "[HOST:]PORT", default_value = "8081", help_heading = "Server")]
     listen: String,
 
-    /// Read client properties from this file.
-    ///
-    /// Use it for TLS and SASL, as with Kafka's tools.
-    #[arg(long, value_name = "FILE", help_heading = help::CONNECTION)]
-    command_config: Option<PathBuf>,
-
     /// Write the URL to this file when ready.
     ///
-    /// The proxy is ready once a broker has responded.
+    /// The proxy is ready once a broker has responded. The brokers must be Ottla's, but do not need --schema-registry.
     #[arg(long, value_name = "PATH", help_heading = "Server")]
     ready_file: Option<PathBuf>,
 
@@ -51,6 +42,7 @@ pub(crate) struct FrontArguments {
 pub(crate) fn run(arguments: &FrontArguments) -> ExitCode {
     let forget_ready = || arguments.ready_file.iter().for_each(|path| drop(ottla_os::file::remove(path)));
     forget_ready();
+    let bootstrap_server = arguments.connection.bootstrap_server("schema-registry");
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let logged = crate::logging::init().map_err(|error| io::Error::other(format!("cannot start logging: {error}")));
     let served = logged.and(runtime).and_then(|runtime| {
@@ -58,7 +50,7 @@ pub(crate) fn run(arguments: &FrontArguments) -> ExitCode {
             let mut signals = Signals::new()?;
             tokio::select! {
                 _ = signals.next() => Ok(()),
-                failed = serve(arguments) => failed,
+                failed = serve(arguments, bootstrap_server) => failed,
             }
         })
     });
@@ -68,15 +60,14 @@ pub(crate) fn run(arguments: &FrontArguments) -> ExitCode {
 }
 
 /// Serves the schema registry. Returns only on an error.
-async fn serve(arguments: &FrontArguments) -> io::Result<()> {
+async fn serve(arguments: &FrontArguments, bootstrap_server: String) -> io::Result<()> {
     let mut given = ottla_client::Properties::from([("client.id".to_owned(), "schema-registry".to_owned())]);
-    if let Some(path) = &arguments.command_config {
+    if let Some(path) = &arguments.connection.command_config {
         let read = std::fs::read(path).map_err(|error| error.to_string()).and_then(|bytes| properties::parse(&bytes));
-        let read =
-            read.map_err(|why| io::Error::other(format!("--command-config {} cannot be read: {why}", path.display())))?;
+        let read = read.map_err(|why| io::Error::other(format!("--command-config {path} cannot be read: {why}")))?;
         given.extend(read.into_iter().map(|it| (it.key, it.value)));
     }
-    given.insert("bootstrap.servers".to_owned(), arguments.bootstrap_server.clone());
+    given.insert("bootstrap.servers".to_owned(), bootstrap_server);
     let config = ottla_client::Config::admin(&given).map_err(|error| io::Error::other(error.to_string()))?;
     let mut bound = http::bind(&arguments.listen, "the schema registry", "--listen").map_err(io::Error::other)?;
     let list = |name| std::env::var(name).unwrap_or_default();

@@ -282,21 +282,45 @@ impl Connection {
         bytes_max: usize,
         limit: Duration,
     ) -> io::Result<Bytes> {
-        time::timeout(limit, self.round_trip(api_key, version, body, bytes_max)).await?
+        self.call_into(api_key, version, body, bytes_max, limit, &Vec::<u8>::new).await
     }
 
-    async fn round_trip(&mut self, api_key: i16, version: i16, body: &[u8], bytes_max: usize) -> io::Result<Bytes> {
-        let sent = self.send(api_key, version, body).await?;
-        self.receive(sent, bytes_max).await
+    /// Like [`Connection::call`], but asks `spare` for a buffer to reuse when the response begins to arrive.
+    pub async fn call_into(
+        &mut self,
+        api_key: i16,
+        version: i16,
+        body: &[u8],
+        bytes_max: usize,
+        limit: Duration,
+        spare: &(dyn Fn() -> Vec<u8> + Sync),
+    ) -> io::Result<Bytes> {
+        let round_trip = async {
+            let sent = self.send(api_key, version, body).await?;
+            self.receive_into(sent, bytes_max, spare).await
+        };
+        time::timeout(limit, round_trip).await?
     }
 
     pub(crate) async fn receive(&mut self, sent: Sent, bytes_max: usize) -> io::Result<Bytes> {
+        self.receive_into(sent, bytes_max, &Vec::<u8>::new).await
+    }
+
+    async fn receive_into(
+        &mut self,
+        sent: Sent,
+        bytes_max: usize,
+        spare: &(dyn Fn() -> Vec<u8> + Sync),
+    ) -> io::Result<Bytes> {
         let Sent { api_key, version, correlation_id } = sent;
         let mut size = [0; 4];
         self.stream.read_exact(&mut size).await?;
         let announced = usize::try_from(i32::from_be_bytes(size)).ok().filter(|size| *size <= bytes_max);
         let size = announced.ok_or(io::ErrorKind::InvalidData)?;
-        let mut response = Vec::with_capacity(size.min(INITIAL_BUFFER_BYTES));
+        let initial_bytes = size.min(INITIAL_BUFFER_BYTES);
+        let reused = Some(spare()).filter(|buffer| buffer.capacity() >= initial_bytes);
+        let mut response = reused.unwrap_or_else(|| Vec::with_capacity(initial_bytes));
+        response.clear();
         while response.len() < size {
             let missing = size - response.len();
             if response.len() == response.capacity() {
@@ -358,6 +382,19 @@ mod tests {
         }
         let _open = writer.await.unwrap().unwrap();
         assert!(connection.is_idle());
+    }
+
+    #[tokio::test]
+    async fn a_spare_buffer_is_reused_without_its_contents() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let mut connection = Connection::over(stream, "", "test", &Credentials::default(), Peer::Recent).await.unwrap();
+        let (mut peer, _) = listener.accept().await.unwrap();
+        peer.write_all(b"\0\0\0\x07\0\0\0\x01new and the next response").await.unwrap();
+        let spare = || vec![9; 1000];
+        let body = connection.call_into(18, 0, &[], usize::MAX, Duration::from_secs(60), &spare).await.unwrap();
+        assert_eq!(body, "new");
+        assert_eq!(Vec::from(body).capacity(), 1000);
     }
 
     #[tokio::test]

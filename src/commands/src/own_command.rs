@@ -30,11 +30,15 @@ pub(crate) fn run_on(
         outcome
     });
     ExitCode::from(outcome.unwrap_or_else(|error| {
-        let causes = std::iter::successors(Some(&error), |error| error.cause.as_deref());
-        let messages: Vec<_> = causes.map(|error| error.message.trim_end().trim_end_matches('.')).collect();
-        errln!("ottla {name}: {}", messages.join(": "));
+        errln!("ottla {name}: {}", with_causes(&error));
         1
     }))
+}
+
+/// Joins the messages of an error and its causes.
+pub(crate) fn with_causes(error: &Error) -> String {
+    let causes = std::iter::successors(Some(error), |error| error.cause.as_deref());
+    Vec::from_iter(causes.map(|error| error.message.trim_end().trim_end_matches('.'))).join(": ")
 }
 
 /// Creates an admin client that passes its warnings to `warn`.

@@ -1,5 +1,6 @@
-//! Formats numbers and lists of names for Ottla's own commands.
+//! Formats numbers, times and lists of names for Ottla's own commands.
 
+use chrono::{DateTime, SecondsFormat};
 use std::fmt::Display;
 
 pub(crate) use ottla_base::words::counted;
@@ -9,6 +10,12 @@ const NAMES_MAX: usize = 3;
 
 pub(crate) fn bytes(count: u64) -> String {
     bytesize::ByteSize(count).to_string()
+}
+
+/// Formats milliseconds since the Unix epoch in UTC, or as a number if they are beyond the calendar.
+pub(crate) fn time(ms: i64) -> String {
+    DateTime::from_timestamp_millis(ms)
+        .map_or_else(|| ms.to_string(), |it| it.to_rfc3339_opts(SecondsFormat::AutoSi, true))
 }
 
 /// Formats a shortened list, as in `a, b, c and 7 more`.

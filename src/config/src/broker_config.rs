@@ -52,6 +52,7 @@ pub struct BrokerConfig {
     pub groups: GroupCoordinatorConfig,
     pub fetch: FetchConfig,
     pub logs: LogManagerConfig,
+    pub deleted_topics: DeletedTopicsConfig,
     pub controller: KRaftConfig,
     /// Every key's parsed value, for the ones that have no field.
     pub values: Values,
@@ -135,6 +136,17 @@ pub struct FetchConfig {
     pub session_slots: i32,
     /// Partitions in one DescribeTopicPartitions response.
     pub request_partitions_max: i32,
+}
+
+/// How deleted topics are kept for `ottla undelete`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DeletedTopicsConfig {
+    /// `deleted.topic.retention.ms`.
+    pub retention_ms: i64,
+    /// `log.segment.delete.delay.ms`, if it is set.
+    pub explicit_delay_ms: Option<i64>,
+    /// `deleted.topic.free.disk.percent`.
+    pub free_disk_percent: u8,
 }
 
 /// Background work on logs.

@@ -9,6 +9,7 @@ use super::def::{ConfigDef, DynamicMode, Scope, Unit};
 use super::dynamic::{BrokerResource, DynamicConfigs, effective, static_originals, usable};
 use super::listeners::listener_suffix;
 use super::releases::TopicRules;
+use super::topic::TopicDefaults;
 use super::value::ConfigError;
 use super::values::Values;
 use super::{group, schema_validation, table};
@@ -62,34 +63,74 @@ impl DescribedConfig {
 
 type Map = BTreeMap<String, String>;
 
-/// Describes a topic: its overrides, and this broker's effective defaults for all other settings.
-pub fn topic(
-    config: &BrokerConfig,
-    dynamic: DynamicConfigs<'_>,
-    overrides: &Map,
-) -> Result<Vec<DescribedConfig>, ConfigError> {
-    let broker = effective(config, dynamic);
-    let rules = broker.topic_defaults.rules();
-    let mut overrides = overrides.clone();
-    overrides.retain(|name, value| !rules.is_dormant(name, value));
-    let values = broker.topic_defaults.values(&overrides)?;
-    let sources = Sources::new(config, dynamic);
-    let entry = |name: &str, value: Option<String>| {
-        let own = rules.find(name);
+/// The part of a description that a request asks for.
+#[derive(Clone, Copy)]
+#[expect(missing_debug_implementations, reason = "it holds a function")]
+pub struct Selection<'a> {
+    pub has_key: &'a dyn Fn(&str) -> bool,
+    pub has_synonyms: bool,
+}
+
+impl Selection<'_> {
+    pub const ALL: Selection<'static> = Selection { has_key: &|_| true, has_synonyms: true };
+}
+
+/// Describes topics. It holds what they have in common, which costs far more to compute than one description.
+#[expect(missing_debug_implementations, reason = "it holds the broker's secrets")]
+pub struct Topics {
+    defaults: TopicDefaults,
+    sources: Sources,
+    definitions: Vec<ConfigDef>,
+    /// The entries of a topic without overrides, in the order of a response. They have no values.
+    inherited: Vec<DescribedConfig>,
+}
+
+impl Topics {
+    pub fn new(config: &BrokerConfig, dynamic: DynamicConfigs<'_>) -> Topics {
+        let defaults = effective(config, dynamic).topic_defaults;
+        let definitions = defaults.rules().all();
+        let mut topics =
+            Topics { defaults, sources: Sources::new(config, dynamic), definitions, inherited: Vec::new() };
+        topics.inherited = listed(&topics.definitions).into_iter().map(|def| topics.inherit(def.name)).collect();
+        topics
+    }
+
+    /// Describes a topic: its overrides, and this broker's effective defaults for all other settings. An invalid
+    /// override is an error even if it is not selected.
+    pub fn describe(&self, overrides: &Map, selection: Selection<'_>) -> Result<Vec<DescribedConfig>, ConfigError> {
+        let mut overrides = overrides.clone();
+        overrides.retain(|name, value| !self.defaults.rules().is_dormant(name, value));
+        let values = self.defaults.values(&overrides)?;
+        let entry = |inherited: &DescribedConfig, value: Option<String>| {
+            let (name, value) = (inherited.name.clone(), value.filter(|_| !inherited.sensitive));
+            let is_own = overrides.contains_key(&name);
+            let source = if is_own { ConfigSource::Topic } else { inherited.source };
+            let mut synonyms = Vec::new();
+            if selection.has_synonyms {
+                synonyms.extend(is_own.then(|| DescribedSynonym { name: name.clone(), value: value.clone(), source }));
+                synonyms.extend_from_slice(&inherited.synonyms);
+            }
+            DescribedConfig { name, value, source, synonyms, ..*inherited }
+        };
+        let unlisted =
+            unlisted(&self.definitions, &overrides).into_iter().filter(|(name, _)| (selection.has_key)(name));
+        let listed = self.inherited.iter().filter(|it| (selection.has_key)(&it.name));
+        Ok(unlisted
+            .map(|(name, value)| entry(&self.inherit(&name), value))
+            .chain(listed.map(|it| entry(it, values.get(&it.name).map(super::Value::to_text))))
+            .collect())
+    }
+
+    fn inherit(&self, name: &str) -> DescribedConfig {
+        let own = self.defaults.rules().find(name);
         let def = own.as_ref().or_else(|| table::find(Scope::Topic, name));
         let sensitive = def.is_none_or(ConfigDef::sensitive);
-        let value = value.filter(|_| !sensitive);
-        let mut synonyms = match def.and_then(|d| d.synonyms.first()) {
-            Some(synonym) => sources.synonyms(synonym.name, sensitive),
+        let synonyms = match def.and_then(|d| d.synonyms.first()) {
+            Some(synonym) => self.sources.synonyms(synonym.name, sensitive),
             None => Vec::new(),
         };
-        if overrides.contains_key(name) {
-            let own = DescribedSynonym { name: name.to_owned(), value: value.clone(), source: ConfigSource::Topic };
-            synonyms.insert(0, own);
-        }
-        described(name, value, def, sensitive, false, synonyms)
-    };
-    Ok(entries(&rules.all(), &values, &overrides).map(|(name, value)| entry(&name, value)).collect())
+        described(name, None, def, sensitive, false, synonyms)
+    }
 }
 
 /// A group's entries.
@@ -173,6 +214,13 @@ pub fn cluster(config: &BrokerConfig, dynamic: DynamicConfigs<'_>) -> Vec<Descri
             broker_entry(&sources, name, Some(value.clone()), |s| s.source == ConfigSource::DynamicDefaultBroker)
         })
         .collect()
+}
+
+/// Returns a value for a log line, or `None` if it is sensitive. As in a description, an unknown setting counts as
+/// sensitive.
+pub fn shown_value(scope: Scope, name: &str, value: &str) -> Option<String> {
+    let def = if scope == Scope::Broker { broker_def(name) } else { table::find(scope, name) };
+    def.filter(|def| !def.sensitive()).map(|_| super::redaction::shown(name, value))
 }
 
 fn broker_entry(
@@ -290,6 +338,12 @@ fn entries<'a>(
     values: &'a Values,
     originals: &'a Map,
 ) -> impl Iterator<Item = (String, Option<String>)> + 'a {
+    let with_value = |def: &ConfigDef| (def.name.to_owned(), values.get(def.name).map(super::Value::to_text));
+    unlisted(definitions, originals).into_iter().chain(listed(definitions).into_iter().map(with_value))
+}
+
+/// Returns the unknown and internal settings that were set, in the order of a response.
+fn unlisted(definitions: &[ConfigDef], originals: &Map) -> Vec<(String, Option<String>)> {
     let mut beyond: Vec<(String, Option<String>)> = originals
         .iter()
         .filter(|(name, _)| definitions.iter().find(|def| def.name == name.as_str()).is_none_or(|def| def.internal))
@@ -298,13 +352,16 @@ fn entries<'a>(
     // Kafka copies the map in one call, so Java derives the number of buckets from its total size.
     let buckets = (originals.len() * 4 / 3 + 1).next_power_of_two();
     beyond.sort_by_key(|(name, _)| ottla_java::hash_bucket(name, buckets as u32));
+    beyond
+}
+
+/// Returns the settings that every description has, in the order of a response.
+fn listed(definitions: &[ConfigDef]) -> Vec<&ConfigDef> {
     // Kafka fills a `HashMap` in the order of its definitions.
     let mut table: Vec<&ConfigDef> = definitions.iter().filter(|def| !def.internal).collect();
     table.sort_by_key(|def| def.position);
     ottla_java::hash_order(&mut table, |def| ottla_java::string_hash(def.name));
-    beyond
-        .into_iter()
-        .chain(table.into_iter().map(|def| (def.name.to_owned(), values.get(def.name).map(super::Value::to_text))))
+    table
 }
 
 /// The configurations of a topic that was just created, sorted by name, as CreateTopics returns them from version 5 on.

@@ -88,6 +88,7 @@ pub(crate) fn validate(props: &BTreeMap<String, String>, resource: BrokerResourc
     reject(
         names(&|n| {
             [super::layers::MEMORY_LIMIT, super::layers::REGISTRY_GROUP, super::layers::REGISTRY_LISTENER].contains(&n)
+                || [super::layers::DELETED_FREE_DISK, super::layers::DELETED_RETENTION].contains(&n)
                 || table::find(Scope::Broker, n).is_some_and(|d| d.dynamic == DynamicMode::ReadOnly)
         }),
         "Cannot update these configs dynamically",

@@ -6,14 +6,15 @@ use super::broker_config::BrokerConfig;
 use super::def::{ConfigDef, Scope};
 use super::effect::Effect;
 use super::layers::{
-    LOG_DIR_MARGIN, MEMORY_LIMIT, Origin, REGISTRY_GROUP, REGISTRY_GROUP_DEFAULT, REGISTRY_LISTENER, is_known,
-    listener_base_setting,
+    DELETED_FREE_DISK, DELETED_RETENTION, LOG_DIR_MARGIN, MEMORY_LIMIT, Origin, REGISTRY_GROUP, REGISTRY_GROUP_DEFAULT,
+    REGISTRY_LISTENER, is_known, listener_base_setting,
 };
 use super::{properties, table};
 use std::fmt;
 
 /// The settings that Kafka does not have.
-const OWN_SETTINGS: [&str; 4] = [LOG_DIR_MARGIN, MEMORY_LIMIT, REGISTRY_GROUP, REGISTRY_LISTENER];
+const OWN_SETTINGS: [&str; 6] =
+    [DELETED_FREE_DISK, DELETED_RETENTION, LOG_DIR_MARGIN, MEMORY_LIMIT, REGISTRY_GROUP, REGISTRY_LISTENER];
 
 /// One key with its value and origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -94,6 +95,8 @@ fn of_own(config: &BrokerConfig, key: &str) -> Explained {
     let container = config.settings.container_memory().filter(|_| key == MEMORY_LIMIT);
     let (value, note) = match config.settings.get(key) {
         Some(setting) => (Some(setting.value.clone()), None),
+        None if key == DELETED_FREE_DISK => (Some(config.deleted_topics.free_disk_percent.to_string()), None),
+        None if key == DELETED_RETENTION => (Some(config.deleted_topics.retention_ms.to_string()), None),
         None if key == REGISTRY_GROUP => (Some(REGISTRY_GROUP_DEFAULT.to_owned()), None),
         None => container.map(|container| (container.bytes.to_string(), container.source.clone())).unzip(),
     };

@@ -1,6 +1,7 @@
 //! Replays Apache Kafka's results for valid and invalid configurations: `tests/golden/config-validation.tsv`, recorded
 //! by `scripts/extract-config --texts`.
 
+use super::describe::{Selection, Topics};
 use super::dynamic::{BrokerResource, DynamicConfigs};
 use super::*;
 use std::collections::BTreeMap;
@@ -89,7 +90,7 @@ fn order(node: &BrokerConfig, scope: &str) -> String {
     let dynamic = DynamicConfigs { broker: &none, cluster: &none };
     let entries = match scope {
         "Broker" => describe::broker(node, dynamic),
-        "Topic" => describe::topic(node, dynamic, &none).unwrap(),
+        "Topic" => Topics::new(node, dynamic).describe(&none, Selection::ALL).unwrap(),
         "Group" => describe::group(node, dynamic, &none).unwrap(),
         _ => describe::client_metrics(&none).unwrap(),
     };
@@ -154,7 +155,7 @@ fn describe(case: &str) -> Vec<String> {
     let (cluster, own, overrides) = (pairs(cluster), pairs(own), pairs(overrides));
     let dynamic = DynamicConfigs { broker: &own, cluster: &cluster };
     let entries = match resource {
-        "TOPIC:t" => describe::topic(&node, dynamic, &overrides).unwrap(),
+        "TOPIC:t" => Topics::new(&node, dynamic).describe(&overrides, Selection::ALL).unwrap(),
         "GROUP:g" => describe::group(&node, dynamic, &overrides).unwrap(),
         "CLIENT_METRICS:m" => describe::client_metrics(&overrides).unwrap(),
         "BROKER:1" => describe::broker(&node, dynamic),
@@ -171,6 +172,26 @@ fn describe(case: &str) -> Vec<String> {
         format!("entry\t{}\t{value}\t{source}\t{}\t{}\t{}\t{synonyms}", e.name, e.type_code, e.read_only, e.sensitive)
     };
     entries.iter().filter(recorded).map(line).collect()
+}
+
+#[test]
+fn a_selection_is_a_part_of_the_complete_description_of_a_topic() {
+    let (own, cluster) = (BTreeMap::new(), BTreeMap::from([("log.retention.ms".to_owned(), "7".to_owned())]));
+    let topics =
+        Topics::new(&node("log.segment.bytes=2000000").unwrap(), DynamicConfigs { broker: &own, cluster: &cluster });
+    let overrides = |key: &str, value: &str| BTreeMap::from([(key.to_owned(), value.to_owned())]);
+    for overrides in [overrides("retention.ms", "5"), overrides("unknown", "secret"), BTreeMap::new()] {
+        for mut expected in topics.describe(&overrides, Selection::ALL).unwrap() {
+            let name = expected.name.clone();
+            let has_key = |key: &str| key == name;
+            let select = |has_synonyms| topics.describe(&overrides, Selection { has_key: &has_key, has_synonyms });
+            assert_eq!(select(true).unwrap(), std::slice::from_ref(&expected));
+            expected.synonyms.clear();
+            assert_eq!(select(false).unwrap(), [expected]);
+        }
+    }
+    let nothing = Selection { has_key: &|_| false, has_synonyms: false };
+    assert!(topics.describe(&overrides("retention.ms", "soon"), nothing).is_err());
 }
 
 #[test]

@@ -222,8 +222,8 @@ impl Settings {
 
     /// Whether this is a development node, which is one that nobody gave its roles.
     ///
-    /// Somebody may run a real service on such a node, so only short waits, the delay of markers and a single node's
-    /// replication factors may depend on this.
+    /// Somebody may run a real service on such a node, so only short waits, the delay of markers, a single node's
+    /// replication factors and the keeping of deleted topics may depend on this.
     pub fn is_development(&self) -> bool {
         self.is_declared_development || self.origin("process.roles") == &Origin::Sample
     }
@@ -436,6 +436,12 @@ fn is_loopback(host: &str) -> bool {
 /// Ottla's own setting for the bytes that users' topics leave free on each volume.
 pub const LOG_DIR_MARGIN: &str = "log.dir.margin.bytes";
 
+/// Ottla's own setting for how long a deleted topic can be brought back.
+pub const DELETED_RETENTION: &str = "deleted.topic.retention.ms";
+
+/// Ottla's own setting for the share of each volume that deleted topics leave free.
+pub const DELETED_FREE_DISK: &str = "deleted.topic.free.disk.percent";
+
 /// Ottla's own setting for the memory that sizes a node's budgets.
 pub const MEMORY_LIMIT: &str = "memory.limit.bytes";
 
@@ -450,7 +456,7 @@ pub const REGISTRY_GROUP_DEFAULT: &str = "schema-registry";
 pub(crate) fn is_known(key: &str) -> bool {
     table::find(Scope::Broker, key).is_some()
         || ["super.users", "allow.everyone.if.no.acl.found", LOG_DIR_MARGIN, MEMORY_LIMIT].contains(&key)
-        || [REGISTRY_LISTENER, REGISTRY_GROUP].contains(&key)
+        || [DELETED_FREE_DISK, DELETED_RETENTION, REGISTRY_LISTENER, REGISTRY_GROUP].contains(&key)
         || listener_base_setting(key).is_some()
         || ["config.providers.", "rsm.config.", "rlmm.config."].iter().any(|prefix| key.starts_with(prefix))
 }

@@ -1,11 +1,11 @@
 //! Makes a [`BrokerConfig`] of [`Settings`]: parses and checks them as Kafka's `KafkaConfig` does, with Kafka's texts.
 
 use super::broker_config::{
-    BrokerConfig, DEFAULT_MEMORY_BUDGET_BYTES, FetchConfig, GroupCoordinatorConfig, KRaftConfig, LogManagerConfig,
-    QuorumConfig, Roles, SocketConfig, TopicCreation,
+    BrokerConfig, DEFAULT_MEMORY_BUDGET_BYTES, DeletedTopicsConfig, FetchConfig, GroupCoordinatorConfig, KRaftConfig,
+    LogManagerConfig, QuorumConfig, Roles, SocketConfig, TopicCreation,
 };
 use super::def::{ConfigDef, Scope};
-use super::layers::{LOG_DIR_MARGIN, MEMORY_LIMIT, Settings, locate};
+use super::layers::{DELETED_FREE_DISK, DELETED_RETENTION, LOG_DIR_MARGIN, MEMORY_LIMIT, Settings, locate};
 use super::listeners::{Endpoint, Ports, ProtocolMap, SecurityProtocol, parse_csv_map, parse_listeners};
 use super::releases::TopicRules;
 use super::topic::{TopicDefaults, TopicSettings};
@@ -13,6 +13,11 @@ use super::validate;
 use super::value::{ConfigError, Voter, parse_bootstrap_servers, parse_voters};
 use super::values::Values;
 use std::collections::BTreeMap;
+
+const DELETE_DELAY: &str = super::keys::LOG_SEGMENT_DELETE_DELAY_MS.name;
+const DELETED_RETENTION_MS: i64 = 24 * 60 * 60 * 1000;
+/// The alert OttlaDiskSpaceLow fires when less than this has been free for five minutes.
+const DELETED_FREE_DISK_PERCENT: u8 = 15;
 
 impl BrokerConfig {
     /// Parses and checks everything. The error is one sentence: key, value, what is allowed, where it was set.
@@ -122,6 +127,11 @@ impl BrokerConfig {
                 request_partitions_max: values.int("max.request.partition.size.limit"),
             },
             logs: log_manager_config(&values, &settings).map_err(at(&[LOG_DIR_MARGIN]))?,
+            deleted_topics: DeletedTopicsConfig {
+                retention_ms: deleted_retention_ms(&settings).map_err(at(&[DELETED_RETENTION]))?,
+                explicit_delay_ms: settings.get(DELETE_DELAY).map(|_| values.long(DELETE_DELAY)),
+                free_disk_percent: deleted_free_disk_percent(&settings).map_err(at(&[DELETED_FREE_DISK]))?,
+            },
             controller: kraft_config(&values),
             controller_listener_names,
             values,
@@ -191,12 +201,32 @@ fn log_manager_config(values: &Values, settings: &Settings) -> Result<LogManager
 }
 
 fn margin_bytes(settings: &Settings) -> Result<Option<u64>, ConfigError> {
-    let Some(value) = settings.get(LOG_DIR_MARGIN).map(|setting| setting.value.trim()) else { return Ok(None) };
-    let invalid = |_| {
-        let value = super::secrets::shown(LOG_DIR_MARGIN, value);
-        format!("Invalid value {value} for configuration {LOG_DIR_MARGIN}: it must be a number of bytes, 0 or more")
+    own_number(settings, LOG_DIR_MARGIN, 0..=u64::MAX, "a number of bytes, 0 or more")
+}
+
+fn deleted_retention_ms(settings: &Settings) -> Result<i64, ConfigError> {
+    let default = if settings.is_development() { 0 } else { DELETED_RETENTION_MS };
+    let set = own_number(settings, DELETED_RETENTION, 0..=i64::MAX, "a number of milliseconds, 0 or more")?;
+    Ok(set.unwrap_or(default))
+}
+
+fn deleted_free_disk_percent(settings: &Settings) -> Result<u8, ConfigError> {
+    Ok(own_number(settings, DELETED_FREE_DISK, 0..=100, "a number from 0 to 100")?.unwrap_or(DELETED_FREE_DISK_PERCENT))
+}
+
+/// Parses a setting that Kafka's table does not have. `allowed` describes `range`.
+fn own_number<T: std::str::FromStr + PartialOrd>(
+    settings: &Settings,
+    key: &str,
+    range: std::ops::RangeInclusive<T>,
+    allowed: &str,
+) -> Result<Option<T>, ConfigError> {
+    let Some(value) = settings.get(key).map(|setting| setting.value.trim()) else { return Ok(None) };
+    let invalid = || {
+        let value = super::secrets::shown(key, value);
+        ConfigError(format!("Invalid value {value} for configuration {key}: it must be {allowed}"))
     };
-    value.parse().map(Some).map_err(invalid).map_err(ConfigError)
+    value.parse().ok().filter(|number| range.contains(number)).map(Some).ok_or_else(invalid)
 }
 
 /// `AbstractKafkaConfig.populateSynonyms`.

@@ -4,6 +4,7 @@
 use crate::topic_name::validate_topic_name;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::REMOTE_LOG_METADATA_TOPIC;
+use ottla_config::broker_config::DeletedTopicsConfig;
 use ottla_config::group::{self, ClientMetricsError};
 use ottla_config::releases::TopicRules;
 use ottla_config::{BrokerConfig, ConfigDef, Scope, TopicDefaults, Values, keys, table, topic};
@@ -26,6 +27,7 @@ pub struct ConfigSchema {
     pub remote_storage_enabled: bool,
     /// The node's static configuration, which supplies the bounds and defaults of group configs.
     pub broker: Values,
+    pub deleted_topics: DeletedTopicsConfig,
 }
 
 impl ConfigSchema {
@@ -34,6 +36,7 @@ impl ConfigSchema {
             topic_defaults: config.topic_defaults.clone(),
             remote_storage_enabled: config.values.of(keys::REMOTE_LOG_STORAGE_SYSTEM_ENABLE),
             broker: config.values.clone(),
+            deleted_topics: config.deleted_topics,
         }
     }
 

@@ -16,6 +16,7 @@
 //!   NOT_CONTROLLER.
 
 use crate::activation::activation_records;
+use crate::audit::{self, Origin, Uncommitted};
 use crate::decide::{Basis, Controller};
 use crate::decision::{ControllerConfig, Decision, RECORDS_PER_USER_OP_MAX};
 use crate::raft::batches::{self, MetadataBatch, Payload};
@@ -36,6 +37,7 @@ use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
 use ottla_base::rng::Rng;
 use ottla_disk::Storage;
+use ottla_metadata::audit::{Entry, Requester};
 use ottla_metadata::features::KRAFT_VERSION;
 use ottla_metadata::requests::{Request, Response};
 use ottla_metadata::{Changes, MetadataImage, MetadataLoader, VersionedRecord};
@@ -90,6 +92,8 @@ pub struct Outputs {
     /// Batches that were appended to the metadata log, for serving observers. Offsets jump when the leader's snapshot
     /// replaces the log.
     pub committed: Vec<CommittedBatch>,
+    /// The committed changes that this controller has proposed, for the audit log.
+    pub audit: Vec<Entry>,
     /// Whether the leader's snapshot has replaced the log.
     pub is_replaced: bool,
     /// A sync to run off the controller thread and report to [`ControllerCore::synced`]. No other is issued until then.
@@ -137,6 +141,7 @@ pub struct ControllerCore {
     committed: Replayed,
     active: Option<Active>,
     waiting: VecDeque<DeferredResponse>,
+    audit: Uncommitted,
     /// Responses that are ready but have not been returned yet.
     completed: Vec<Completed>,
     bootstrap: Vec<VersionedRecord>,
@@ -205,6 +210,7 @@ impl ControllerCore {
             committed,
             active: None,
             waiting: VecDeque::new(),
+            audit: Uncommitted::default(),
             completed: Vec::new(),
             bootstrap,
             rng,
@@ -221,6 +227,17 @@ impl ControllerCore {
 
     /// Submits a request. A later `drive` returns the response under `token`.
     pub fn request(&mut self, token: u64, request: &Request, now: Now) -> Result<(), ControllerError> {
+        self.request_for(None, token, request, now)
+    }
+
+    /// Like [`Self::request`], with the client that the audit log names.
+    pub fn request_for(
+        &mut self,
+        requester: Option<&Requester>,
+        token: u64,
+        request: &Request,
+        now: Now,
+    ) -> Result<(), ControllerError> {
         self.follow_leadership(now)?;
         let Some(active) = self.active.as_ref().filter(|_| !self.node.is_stopping()) else {
             let leader = self.node.leader_id().filter(|_| self.active.is_none());
@@ -234,12 +251,29 @@ impl ControllerCore {
             next_offset: self.node.next_offset(),
         };
         match self.controller.decide(basis, request, now, &mut self.rng) {
-            Ok(decision) => self.propose_decision(Some(token), decision, now),
+            Ok(decision) => {
+                self.propose_decision(Some(token), decision, Some(Origin { request: Some(request), requester }), now)
+            }
             Err(error) => {
                 self.completed.push(Completed { token, result: Err(error) });
                 Ok(())
             }
         }
+    }
+
+    /// Proposes other voters, as [`RaftNode::change_voters`] does, and notes the change for the audit log.
+    pub fn change_voters(
+        &mut self,
+        requester: Option<&Requester>,
+        voters: &VoterSet,
+        now: Now,
+    ) -> Result<Option<i64>, ControllerError> {
+        let entry = audit::describe_voters(requester, self.node.voters(), voters);
+        let offset = self.node.change_voters(voters, now)?;
+        if let Some(offset) = offset {
+            self.audit.push(self.node.term(), offset, entry);
+        }
+        Ok(offset)
     }
 
     /// Handles a message from another voter. An invalid one is dropped.
@@ -295,7 +329,7 @@ impl ControllerCore {
                 next_offset: self.node.next_offset(),
             };
             let Some(decision) = self.controller.on_time(basis, now) else { break };
-            self.propose_decision(None, decision, now)?;
+            self.propose_decision(None, decision, Some(Origin::default()), now)?;
         }
         Ok(())
     }
@@ -346,6 +380,7 @@ impl ControllerCore {
             for batch in progress.committed {
                 self.bytes_since_snapshot += batch.bytes.len() as u64;
                 self.apply_committed(&batch)?;
+                outputs.audit.extend(self.audit.take(batch.term, batch.base_offset));
                 outputs.committed.push(batch);
             }
             self.follow_leadership(now)?;
@@ -356,6 +391,10 @@ impl ControllerCore {
         self.complete_waiting();
         outputs.completed = std::mem::take(&mut self.completed);
         outputs.image = self.publish(!outputs.committed.is_empty());
+        if outputs.image.as_ref().is_some_and(|(_, changes)| changes.scram) {
+            // Voters that all forgot a commit of their own new password could not log in to elect a leader.
+            self.node.sync_metadata_log(now)?;
+        }
         outputs.snapshot = self.next_snapshot_job(now)?;
         outputs.sync = self.node.begin_sync(now);
         Ok(outputs)
@@ -505,18 +544,30 @@ impl ControllerCore {
         if records.is_empty() {
             return Ok(());
         }
-        self.propose_decision(None, Decision::atomic(records, Response::Done), now)
+        // The first records are the cluster's initial state, not a change.
+        self.propose_decision(None, Decision::atomic(records, Response::Done), None, now)
     }
 
-    /// Proposes a decision's records and defers its response until they are committed.
-    fn propose_decision(&mut self, token: Option<u64>, decision: Decision, now: Now) -> Result<(), ControllerError> {
+    /// Proposes a decision's records and defers its response until they are committed. Without an `origin` they stay
+    /// out of the audit log.
+    fn propose_decision(
+        &mut self,
+        token: Option<u64>,
+        decision: Decision,
+        origin: Option<Origin<'_>>,
+        now: Now,
+    ) -> Result<(), ControllerError> {
         if let (Some(level), Some(active)) = (decision.kraft_version, &self.active) {
             let voters = registered_voters(self.node.known_voters(), active.loader.image());
+            let (old, offset) = (self.node.proposed_kraft_version(), self.node.next_offset());
             self.node.upgrade_kraft_version(level, &voters, now)?;
+            let mut entry = Entry::new(origin.and_then(|origin| origin.requester));
+            audit::add_feature(&mut entry, KRAFT_VERSION, old, self.node.proposed_kraft_version());
+            self.audit.push(self.node.term(), offset, entry);
         }
         let chunk = if decision.atomic { decision.records.len().max(1) } else { RECORDS_PER_USER_OP_MAX };
         for records in decision.records.chunks(chunk) {
-            if let Err(error) = self.propose(records, now)? {
+            if let Err(error) = self.propose(records, origin, now)? {
                 match token {
                     Some(token) => self.completed.push(Completed { token, result: Err(error) }),
                     None => {
@@ -542,7 +593,12 @@ impl ControllerCore {
     }
 
     /// Proposes `records` as one batch, or returns the error for the request.
-    fn propose(&mut self, records: &[VersionedRecord], now: Now) -> Result<Result<(), ApiError>, ControllerError> {
+    fn propose(
+        &mut self,
+        records: &[VersionedRecord],
+        origin: Option<Origin<'_>>,
+        now: Now,
+    ) -> Result<Result<(), ApiError>, ControllerError> {
         let leader = self.node.leader_id();
         let Some(active) = &mut self.active else { return Ok(Err(not_controller(leader))) };
         let base_offset = self.node.next_offset();
@@ -560,6 +616,9 @@ impl ControllerCore {
         }
         if !self.node.propose(&bytes)? {
             return Ok(Err(not_controller(leader)));
+        }
+        if let Some(origin) = origin {
+            self.audit.push(self.node.term(), base_offset, audit::describe(origin, active.loader.image(), records));
         }
         for (offset, record) in (base_offset..).zip(records) {
             active.loader.replay(&record.record, offset, epoch, now.wall_ms)?;

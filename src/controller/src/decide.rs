@@ -1,6 +1,7 @@
 //! Dispatches a request to its operation, which reads the metadata image and returns records and a response.
 
 use crate::decision::Context;
+use crate::deletions::{self, Expiry};
 use crate::handovers::Handovers;
 use crate::heartbeats::HeartbeatManager;
 use crate::raft::voters::VoterSet;
@@ -8,6 +9,7 @@ use crate::reported_logs::ReportedLogs;
 use crate::tokens::{self, Tokens};
 use crate::{
     acls, client_quotas, cluster, configs, elections, features, log_reports, reassignment, reset, scram, topics,
+    undelete,
 };
 use ottla_base::clock::Now;
 use ottla_base::errors::{ApiError, KafkaError};
@@ -47,6 +49,7 @@ pub struct Controller {
     elections: [PeriodicElections; 2],
     handovers: Handovers,
     tokens: Tokens,
+    expiry: Expiry,
 }
 
 /// Elections that run on a timer.
@@ -99,6 +102,7 @@ impl Controller {
             elections,
             handovers: Handovers::default(),
             tokens: Tokens::default(),
+            expiry: Expiry::default(),
         }
     }
 
@@ -112,6 +116,7 @@ impl Controller {
         self.logs = ReportedLogs::default();
         self.elections.iter_mut().for_each(|elections| elections.schedule(now));
         self.tokens = Tokens::of(&self.config, image);
+        self.expiry = Expiry::of(image, now);
         for broker in image.brokers() {
             self.heartbeats.register(broker.id, broker.fenced);
             if !broker.fenced {
@@ -168,7 +173,10 @@ impl Controller {
             Request::RegisterController(r) => cluster::register_controller(&ctx, r),
             Request::UnregisterController { controller_id } => cluster::unregister_controller(&ctx, *controller_id),
             Request::CreateTopics(r) => topics::create_topics(&ctx, r, rng).and_then(limit_records),
-            Request::DeleteTopics(r) => topics::delete_topics(&ctx, r).and_then(limit_records),
+            Request::DeleteTopics(r) => topics::delete_topics(&ctx, r, now, rng),
+            Request::UndeleteTopic(r) => undelete::undelete(&ctx, r),
+            Request::PurgeTopics(ids) => Ok(deletions::purge(&ctx, ids)),
+            Request::NoteOutcomes(outcomes) => Ok(deletions::note_outcomes(&ctx, outcomes)),
             Request::CreatePartitions(r) => topics::create_partitions(&ctx, r, rng).and_then(limit_records),
             Request::IncrementalAlterConfigs(r) => configs::incremental_alter_configs(&ctx, r).and_then(limit_records),
             Request::AlterConfigs(r) => configs::alter_configs(&ctx, r).and_then(limit_records),
@@ -194,8 +202,8 @@ impl Controller {
         }
     }
 
-    /// Returns the next timed decision: fencing an expired broker, removing expired tokens, or electing leaders. Call
-    /// again until `None`.
+    /// Returns the next timed decision: fencing an expired broker, removing expired tokens or deleted topics, or
+    /// electing leaders. Call again until `None`.
     pub(crate) fn on_time(&mut self, basis: Basis<'_>, now: Now) -> Option<Decision> {
         let ctx = Context {
             image: basis.image,
@@ -209,7 +217,7 @@ impl Controller {
         if let Some(decision) = cluster::fence_stale_broker(&ctx, &mut self.heartbeats, now) {
             return Some(decision);
         }
-        if let Some(decision) = self.tokens.sweep(&ctx, now) {
+        if let Some(decision) = self.tokens.sweep(&ctx, now).or_else(|| self.expiry.sweep(ctx.image, now)) {
             return Some(decision);
         }
         let due = self.elections.iter_mut().find(|elections| elections.next_ms <= now.mono_ms)?;
@@ -226,7 +234,9 @@ impl Controller {
     pub(crate) fn next_deadline_ms(&self) -> Option<u64> {
         let elections =
             self.elections.iter().map(|elections| elections.next_ms).filter(|_| self.heartbeats.has_several());
-        self.heartbeats.next_deadline_ms().into_iter().chain(elections).chain(self.tokens.next_deadline_ms()).min()
+        let others =
+            [self.heartbeats.next_deadline_ms(), self.tokens.next_deadline_ms(), self.expiry.next_deadline_ms()];
+        others.into_iter().flatten().chain(elections).min()
     }
 
     /// Extends broker sessions after a pause in which the controller read no heartbeats.
@@ -236,6 +246,7 @@ impl Controller {
 
     /// Updates the broker sessions and the token index for a replayed record (`ClusterControlManager.replay`).
     pub(crate) fn replayed(&mut self, record: &MetadataRecord, image: &MetadataImage) {
+        self.expiry.replayed(record);
         match record {
             MetadataRecord::RegisterBroker(r) => {
                 self.heartbeats.remove(r.broker_id);

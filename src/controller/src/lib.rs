@@ -7,12 +7,14 @@
 //! - [`topics`], [`configs`], [`features`], [`client_quotas`], [`scram`], `acls`, [`tokens`] and [`reassignment`]
 //!   handle admin requests, with the help of `topic_name`, `config_schema` and [`placement`]. `reset` serves the test
 //!   controls.
+//! - `deletions` keeps notes of deleted topics, and `undelete` restores one.
 //! - [`cluster`] handles registrations and heartbeats, and [`heartbeats`] tracks broker sessions.
 //! - [`elections`] changes leaders and ISRs, and [`partition_change`] builds one partition's change record.
 //! - `reported_logs`, `log_reports` and [`best_log`] handle corrupt and lost logs. `handovers` handles leaders that
 //!   their followers cannot reach.
 //! - [`activation`] builds the first records of a newly active controller, and [`voters`] validates quorum changes.
 //! - [`mod@core`] combines all of this with the quorum in [`mod@raft`]. [`snapshot_job`] is its background work.
+//! - `audit` describes the changes for the audit log.
 //! - [`storage_tool`] formats directories.
 //!
 //! Owner: the controller thread.
@@ -30,6 +32,7 @@
 
 mod acls;
 pub mod activation;
+mod audit;
 mod best_log;
 pub mod client_quotas;
 pub mod cluster;
@@ -38,6 +41,7 @@ pub mod configs;
 pub mod core;
 pub mod decide;
 mod decision;
+pub mod deletions;
 mod elections;
 pub mod features;
 mod handovers;
@@ -57,6 +61,7 @@ mod tests;
 pub mod tokens;
 mod topic_name;
 pub mod topics;
+mod undelete;
 pub mod voters;
 pub mod wire;
 

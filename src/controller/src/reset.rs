@@ -5,6 +5,7 @@
 
 use crate::config_schema::config_record;
 use crate::decision::{Context, Decision};
+use crate::deletions;
 use ottla_metadata::notes::{FormerTopic, Note, NoteKind, OFFSET_KEY};
 use ottla_metadata::requests::{Reset, Response};
 use ottla_metadata::{ConfigResource, Configs, MetadataImage, VersionedRecord};
@@ -34,6 +35,9 @@ pub(crate) fn reset(ctx: &Context<'_>, request: &Reset) -> Decision {
         records.extend(removal(ctx.image, *kind, name));
         records.extend(text.iter().flat_map(|text| note_records(&kind.resource(name), text, ctx.next_offset)));
     }
+    // A later topic may get the id of a restored one, and must not inherit anything.
+    let predecessors = request.deleted_topics.iter().filter_map(|id| ctx.image.predecessors(*id).next());
+    records.extend(predecessors.flat_map(|deletion| deletions::erasure(ctx.image, deletion)));
     let mut seen = BTreeSet::new();
     let deleted = request.deleted_topics.iter().filter(|id| ctx.image.topic_by_id(**id).is_some() && seen.insert(**id));
     let removed = deleted.map(|id| MetadataRecord::RemoveTopic(RemoveTopicRecord { topic_id: *id }));

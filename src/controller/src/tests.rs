@@ -6,6 +6,7 @@ mod remote_log_metadata;
 mod restarts;
 mod snapshots;
 mod topics;
+mod undelete;
 
 use super::core::*;
 use super::*;

@@ -2,9 +2,10 @@
 //! Kafka's (`ReplicationControlManager`, and the duplicate checks of `ControllerApis`).
 
 use crate::configs::{NewResource, alter_resource, clear_elr_records_as_needed};
-use crate::decision::{Context, Decision};
+use crate::decision::{Context, Decision, RECORDS_PER_USER_OP_MAX};
 use crate::placement::{self, default_dir};
-use crate::reset;
+use crate::{deletions, reset};
+use ottla_base::clock::Now;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, Uuid, ZERO_UUID, random_uuid};
 use ottla_base::rng::Rng;
@@ -93,7 +94,7 @@ fn validate_total_partitions(ctx: &Context<'_>, topics: &[&CreatableTopic]) -> R
 
 /// Checks for invalid, colliding and existing names, and then for null config values. A later error replaces an earlier
 /// one only where it does in Kafka.
-fn name_errors(ctx: &Context<'_>, topics: &[&CreatableTopic]) -> BTreeMap<String, ApiError> {
+pub(crate) fn name_errors(ctx: &Context<'_>, topics: &[&CreatableTopic]) -> BTreeMap<String, ApiError> {
     let mut errors = BTreeMap::new();
     for topic in topics {
         if let Err(error) = validate_topic_name(&topic.name) {
@@ -310,7 +311,12 @@ fn new_partition(
     }
 }
 
-pub(crate) fn delete_topics(ctx: &Context<'_>, request: &DeleteTopics) -> Result<Decision, ApiError> {
+pub(crate) fn delete_topics(
+    ctx: &Context<'_>,
+    request: &DeleteTopics,
+    now: Now,
+    rng: &mut Rng,
+) -> Result<Decision, ApiError> {
     if !ctx.config.configs.broker.of(keys::DELETE_TOPIC_ENABLE) {
         return Err(ApiError::bare(KafkaError::TopicDeletionDisabled));
     }
@@ -363,12 +369,18 @@ pub(crate) fn delete_topics(ctx: &Context<'_>, request: &DeleteTopics) -> Result
         }
     }
     let mut records = Vec::with_capacity(to_delete.len());
-    for (id, topic) in to_delete {
+    for (&id, topic) in &to_delete {
         records.push(VersionedRecord::new(MetadataRecord::RemoveTopic(RemoveTopicRecord { topic_id: id }), 0));
         // Remove any note left by a reset, so that the next topic of this name gets a new id, as in Kafka.
         records.extend(reset::removal(ctx.image, NoteKind::Topic, &topic.name));
         respond(Some(&topic.name), id, ApiError::NONE);
     }
+    // Deletion notes do not count towards Kafka's limit.
+    if records.len() > RECORDS_PER_USER_OP_MAX {
+        return Err(too_large());
+    }
+    let deleted_by = request.deleted_by.as_deref().unwrap_or_default();
+    records.extend(deletions::notes(ctx, &Vec::from_iter(to_delete.into_values()), deleted_by, now, rng));
     Ok(Decision::atomic(records, Response::DeleteTopics(results)))
 }
 

@@ -6,6 +6,7 @@ use crate::voters::{AddVoter, RemoveVoter};
 use bytes::{BufMut, BytesMut};
 use ottla_base::errors::ApiError;
 use ottla_base::ids::Uuid;
+use ottla_metadata::audit::Requester;
 use ottla_metadata::requests::{Request, Response};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -39,9 +40,18 @@ impl Question {
         encode(self, out)
     }
 
-    /// Reads what [`Self::encode`] has written, here or in another release.
-    pub fn decode(bytes: &[u8]) -> Result<Question, String> {
-        decode(bytes).map_err(|e| e.to_string())
+    /// Writes the question, and after it the client that has caused it. An earlier release ignores what follows a
+    /// question.
+    pub fn encode_for(&self, requester: Option<&Requester>, out: &mut BytesMut) -> Result<(), String> {
+        self.encode(out)?;
+        requester.map_or(Ok(()), |requester| encode(requester, out))
+    }
+
+    /// Reads what [`Self::encode_for`] has written, here or in another release.
+    pub fn decode(bytes: &[u8]) -> Result<(Question, Option<Requester>), String> {
+        let mut decoder = decoder(bytes);
+        let question = Question::deserialize(&mut decoder).map_err(|e| e.to_string())?;
+        Ok((question, Requester::deserialize(&mut decoder).ok()))
     }
 }
 
@@ -95,14 +105,20 @@ impl OwnFields {
     }
 }
 
-fn encode(message: &impl Serialize, out: &mut BytesMut) -> Result<(), String> {
+/// Encodes any message of Ottla's own API.
+pub fn encode(message: &impl Serialize, out: &mut BytesMut) -> Result<(), String> {
     rmp_serde::encode::write_named(&mut out.writer(), message).map_err(|e| e.to_string())
 }
 
-fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, rmp_serde::decode::Error> {
+/// Reads what [`encode`] has written, here or in another release.
+pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, rmp_serde::decode::Error> {
+    T::deserialize(&mut decoder(bytes))
+}
+
+fn decoder(bytes: &[u8]) -> rmp_serde::Deserializer<rmp_serde::decode::ReadRefReader<'_, [u8]>> {
     let mut decoder = rmp_serde::Deserializer::from_read_ref(bytes);
     decoder.set_max_depth(DEPTH_MAX);
-    T::deserialize(&mut decoder)
+    decoder
 }
 
 /// The result of a request, and the offset of the last record that it produced (−1 for none).
@@ -164,6 +180,18 @@ pub struct QuorumDescription {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_requester_follows_its_question_where_an_earlier_release_ignores_it() {
+        let alice = Requester { principal: "User:alice".into(), address: [10, 0, 0, 7].into(), client_id: "a".into() };
+        for requester in [None, Some(alice)] {
+            let mut bytes = BytesMut::new();
+            let question = Question::Decide(Request::UnregisterBroker { broker_id: 2 });
+            question.encode_for(requester.as_ref(), &mut bytes).unwrap();
+            assert_eq!(Question::decode(&bytes).unwrap().1, requester);
+            assert!(matches!(decode(&bytes), Ok(Question::Decide(Request::UnregisterBroker { broker_id: 2 }))));
+        }
+    }
 
     #[test]
     fn an_unknown_field_is_skipped_unless_it_is_nested_too_deeply() {

@@ -6,6 +6,8 @@
 
 pub mod entries;
 pub mod group;
+#[cfg(test)]
+mod kept_topics;
 pub mod loading;
 pub mod memory;
 pub mod meter;

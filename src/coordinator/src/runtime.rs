@@ -264,7 +264,7 @@ impl<S: StateMachine> Cx<'_, S> {
     }
 
     /// Has the shell make a call, without waiting for uncommitted writes.
-    pub(crate) fn call(&mut self, call: S::Call) {
+    pub fn call(&mut self, call: S::Call) {
         self.calls.push(call);
     }
 

@@ -73,6 +73,11 @@ pub trait File: Send + Sync + Debug {
         self.read_at(buf, offset).map(Some)
     }
 
+    /// Reads a range into the page cache, so that a zero-copy send of it does not wait for the disk.
+    fn cache(&self, _offset: u64, _len: usize) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Writes all of `parts`, one after the other, from `offset`. On an error any prefix may have been written.
     fn write_vectored_at(&self, parts: &[IoSlice<'_>], offset: u64) -> io::Result<()>;
 

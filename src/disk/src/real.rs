@@ -182,6 +182,10 @@ impl File for DiskFile {
         os::read_cached_at(&self.file, buf, offset)
     }
 
+    fn cache(&self, offset: u64, len: usize) -> io::Result<()> {
+        os::cache(&self.file, offset, len)
+    }
+
     fn write_vectored_at(&self, parts: &[IoSlice<'_>], offset: u64) -> io::Result<()> {
         os::write_all_at(&self.file, parts, offset)
     }
@@ -191,6 +195,10 @@ impl File for DiskFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
+        // ext4 writes a file out when it is closed after a truncation to zero, even if it was new.
+        if len == 0 && self.is_empty()? {
+            return Ok(());
+        }
         self.file.set_len(len)
     }
 
@@ -365,6 +373,20 @@ mod tests {
             assert_eq!(reader.len().unwrap(), 3);
         }
         assert_eq!(fs::read_dir(root.path()).unwrap().count(), 0);
+    }
+
+    #[test]
+    fn only_a_file_with_content_is_truncated() {
+        let root = tempfile::tempdir().unwrap();
+        let disk = SystemVolume::new(SyncMode::Ephemeral);
+        let file = disk.open(&root.path().join("new"), OpenMode::Create).unwrap();
+        // A truncation would update the modification time.
+        file.set_modified_ms(1_000_000_000_000).unwrap();
+        file.set_len(0).unwrap();
+        assert_eq!(disk.read_dir(root.path()).unwrap()[0].modified_ms, 1_000_000_000_000);
+        file.write_all_at(b"old", 0).unwrap();
+        file.set_len(0).unwrap();
+        assert_eq!(file.len().unwrap(), 0);
     }
 
     #[test]

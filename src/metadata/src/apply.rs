@@ -10,6 +10,7 @@ use crate::features::{KRAFT_VERSION, METADATA_VERSION, MetadataVersion};
 use crate::image::{
     ConfigResource, MetadataImage, QuotaEntity, TopicImage, has_collision_chars, unify_collision_chars,
 };
+use crate::notes::NoteKind;
 use crate::partition::PartitionRegistration;
 use crate::registration::{BrokerRegistration, ControllerRegistration, sorted};
 use ottla_base::ids::Uuid;
@@ -322,6 +323,10 @@ impl MetadataImage {
 
     fn apply_config(&mut self, r: &ConfigRecord, changes: &mut Changes) {
         let resource = ConfigResource::new(r.resource_type, r.resource_name.clone());
+        if r.resource_type == NoteKind::Deletion as i8 {
+            let before = self.configs.get(&resource).and_then(|keys| keys.get(&r.name));
+            self.deletions.update(&resource, &r.name, before.map(String::as_str), r.value.as_deref());
+        }
         match &r.value {
             Some(_) if !is_supported(r) => return,
             Some(value) => {

@@ -119,6 +119,7 @@ pub struct MetadataImage {
     /// The partitions from which a reassignment is removing replicas, by topic name and index.
     pub(crate) removing_replicas: OrdSet<(Arc<str>, i32)>,
     pub(crate) configs: OrdMap<ConfigResource, Configs>,
+    pub(crate) deletions: crate::notes::deletions::DeletionIndex,
     pub(crate) client_quotas: OrdMap<QuotaEntity, OrdMap<String, f64>>,
     /// First producer id that has not been handed out; `None` before the first block.
     pub(crate) next_producer_id: Option<i64>,
@@ -370,6 +371,10 @@ impl MetadataImage {
 
     pub fn acls(&self) -> impl Iterator<Item = &Arc<AccessControlEntryRecord>> {
         self.acls.values()
+    }
+
+    pub fn acl(&self, id: Uuid) -> Option<&Arc<AccessControlEntryRecord>> {
+        self.acls.get(&id)
     }
 
     /// The few ACLs that a filter for one resource can match. `None` for other filters, which need [`Self::acls`].

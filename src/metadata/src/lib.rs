@@ -3,9 +3,10 @@
 //! In reading order: [`image`] (the state and its lookups), [`partition`] and [`registration`] (its larger values),
 //! [`features`] (feature names and what a metadata.version allows), [`apply`] (record replay), [`changes`] (what a
 //! replay changed), [`loader`] (batches and metadata transactions → published images), [`snapshot`] (state → records).
+//! [`access`] transfers only the users and ACLs.
 //! [`acl`] and [`quota`] decide by what the image holds. [`requests`] and [`log_report`] are the messages between
 //! brokers and controllers. [`notes`] are what seeds and resets leave in it. `removals` tell a starting broker which
-//! logs to delete.
+//! logs to delete. [`audit`] has the text of the audit log.
 //!
 //! Run by: the controller thread mutates its own images; all other code reads an `Arc<MetadataImage>` that was
 //! published, from any thread.
@@ -17,8 +18,10 @@
 //!   modifying it is proportional to the change.
 //! - All maps are ordered, so the same records give the same iteration order on every machine.
 
+pub mod access;
 pub mod acl;
 mod apply;
+pub mod audit;
 pub mod changes;
 pub mod features;
 pub mod image;
@@ -30,6 +33,7 @@ pub mod quota;
 pub mod registration;
 pub mod removals;
 pub mod requests;
+pub mod restore;
 pub mod snapshot;
 #[cfg(test)]
 mod tests;

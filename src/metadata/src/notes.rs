@@ -2,7 +2,10 @@
 //! that running clients may still have cached. They also hold the declarations of seeded topics and subjects.
 //!
 //! A note is stored as the configuration of a resource type that Kafka does not have. So it is replicated and survives
-//! a restart, and no client can read or write it. A cluster that was never reset or seeded has no notes.
+//! a restart, and no client can read or write it. A cluster that was never reset or seeded has only
+//! the notes of deleted topics.
+
+pub mod deletions;
 
 use crate::image::{ConfigResource, Configs, MetadataImage};
 use ottla_base::ids::Uuid;
@@ -24,9 +27,12 @@ pub enum NoteKind {
     Schema = 122,
     /// The highest schema id of a context.
     HighestSchemaId = 123,
+    /// A deleted topic, by its id. These notes have [their own keys](crate::notes::deletions).
+    Deletion = 124,
 }
 
 impl NoteKind {
+    /// The kinds that resets and seeds write.
     pub const ALL: [NoteKind; 4] =
         [NoteKind::Topic, NoteKind::TransactionalId, NoteKind::Schema, NoteKind::HighestSchemaId];
 
@@ -35,7 +41,7 @@ impl NoteKind {
     }
 
     pub fn of(resource: &ConfigResource) -> Option<NoteKind> {
-        NoteKind::ALL.into_iter().find(|kind| *kind as i8 == resource.resource_type)
+        NoteKind::ALL.into_iter().chain([NoteKind::Deletion]).find(|kind| *kind as i8 == resource.resource_type)
     }
 }
 

@@ -1,8 +1,12 @@
 //! The controller's requests and responses, as plain data. Serde encodes them between nodes, so the names of fields and
 //! variants are part of the protocol between releases, and a new field needs a default.
 
+pub mod undelete;
+
+use self::undelete::{UndeleteResponse, UndeleteTopic};
 use crate::acl::{Acl, Filter};
 use crate::notes::Note;
+use crate::notes::deletions::Outcome;
 use crate::{ConfigResource, Endpoint, VersionRange};
 use bytes::Bytes;
 use ottla_base::errors::{ApiError, KafkaError};
@@ -71,6 +75,11 @@ pub enum Request {
     ChangeToken(ChangeToken),
     /// A reset of the test controls, or the notes of a seed.
     Reset(Reset),
+    UndeleteTopic(UndeleteTopic),
+    /// Erases those of these deleted topics that are kept.
+    PurgeTopics(Vec<Uuid>),
+    /// Stores the outcomes of transactions for kept topics. The first one of each topic and producer stays.
+    NoteOutcomes(Vec<(Uuid, Outcome)>),
 }
 
 /// A reset through the test controls. The controller writes `notes`, and then deletes each of `deleted_topics` that
@@ -124,6 +133,8 @@ pub enum Response {
     TokenChanged {
         expiry_ms: i64,
     },
+    /// The result of [`Request::UndeleteTopic`].
+    Undeleted(UndeleteResponse),
 }
 
 /// CreateDelegationToken. Principals are written as `User:alice`.
@@ -373,6 +384,9 @@ pub struct CreatableTopicResult {
 pub struct DeleteTopics {
     /// (name, id), one of them absent or zero.
     pub topics: Vec<(Option<String>, Uuid)>,
+    /// The client's principal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deleted_by: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

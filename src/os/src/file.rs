@@ -76,6 +76,12 @@ pub fn read_cached_at(file: &File, buf: &mut [u8], offset: u64) -> io::Result<Op
     system::read_cached_at(file, buf, offset)
 }
 
+/// Reads a range into the page cache without copying it, and waits for the disk. Stops at the end of the file. Fails
+/// with `Unsupported` unless [`READS_CACHED`].
+pub fn cache(file: &File, offset: u64, len: usize) -> io::Result<()> {
+    system::cache(file, offset, len)
+}
+
 /// Writes all of `parts`, one after the other. After an error any prefix may have been written.
 pub fn write_all_at(file: &File, parts: &[IoSlice<'_>], offset: u64) -> io::Result<()> {
     system::write_all_at(file, parts, offset)

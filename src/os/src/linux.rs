@@ -34,6 +34,18 @@ pub fn read_cached_at(file: &File, buf: &mut [u8], offset: u64) -> io::Result<Op
     }
 }
 
+/// `readahead` and `posix_fadvise` would neither wait for the pages nor read more than the device's readahead.
+pub fn cache(file: &File, mut offset: u64, mut len: usize) -> io::Result<()> {
+    let null = File::options().write(true).open("/dev/null")?;
+    while len > 0 {
+        match retry_on_intr(|| sendfile(&null, file, Some(&mut offset), len))? {
+            0 => break,
+            sent => len -= sent,
+        }
+    }
+    Ok(())
+}
+
 pub fn sync_data(file: &File) -> io::Result<()> {
     file.sync_data()
 }

@@ -24,6 +24,10 @@ pub fn read_cached_at(_: &File, _: &mut [u8], _: u64) -> io::Result<Option<usize
     Ok(None)
 }
 
+pub fn cache(_: &File, _: u64, _: usize) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 pub fn sync_data(file: &File) -> io::Result<()> {
     or_fsync(file, file.sync_data())
 }

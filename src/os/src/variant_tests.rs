@@ -65,6 +65,14 @@ macro_rules! tests_of {
             }
 
             #[test]
+            fn caching_stops_at_the_end_of_the_file_or_is_unsupported() {
+                let mut file = tempfile::tempfile().unwrap();
+                file.write_all(b"abcdef").unwrap();
+                let expected = if variant::READS_CACHED { Ok(()) } else { Err(io::ErrorKind::Unsupported) };
+                assert_eq!(variant::cache(&file, 1, 100).map_err(|error| error.kind()), expected);
+            }
+
+            #[test]
             fn a_file_syncs_and_a_pipe_does_not() {
                 let file = tempfile::tempfile().unwrap();
                 assert!(variant::sync_data(&file).is_ok() && variant::sync_all(&file).is_ok());

@@ -116,19 +116,36 @@ groups:
           summary: "{{ $labels.instance }} falls behind with uploading {{ $labels.topic }} to the remote storage"
           description: Segments stay on its disks until they are copied. Its log says why uploads fail; otherwise the link or a rate limit is too slow.
 
-      # A consumer that has read all records keeps a lag of 1 where a transaction's marker ends the partition.
+      # A consumer that has read all records keeps a lag where transaction markers or aborted records end the partition.
       - alert: OttlaConsumerGroupStuck
         expr: >-
           count without (partition) (
             kafka_consumergroup_lag > 1
             and kafka_consumergroup_lag offset 10m > 1
             and kafka_consumergroup_current_offset == kafka_consumergroup_current_offset offset 10m
+            unless ottla_consumergroup_lag_seconds == 0
           )
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.consumergroup }} has lag and makes no progress in {{ $value }} partitions of {{ $labels.topic }}"
           description: Its consumers are down, or fail on a record. If nobody needs the group any more, delete it.
+
+      # The lag rises between commits, so this compares its lowest values. It must grow in offsets too, because the age
+      # also rises while a group works off a burst. The sums leave out the node, because a coordinator can move.
+      - alert: OttlaConsumerGroupFallingBehind
+        expr: >-
+          min_over_time((max without (partition, instance, pod) (ottla_consumergroup_lag_seconds))[5m:1m]) > 300
+          and min_over_time((max without (partition, instance, pod) (ottla_consumergroup_lag_seconds))[5m:1m])
+            > min_over_time((max without (partition, instance, pod) (ottla_consumergroup_lag_seconds))[5m:1m] offset 10m) + 30
+          and min_over_time((sum without (partition, instance, pod) (kafka_consumergroup_lag))[5m:1m])
+            > min_over_time((sum without (partition, instance, pod) (kafka_consumergroup_lag))[5m:1m] offset 10m)
+          and sum without (partition, instance, pod) (changes(kafka_consumergroup_current_offset[10m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}, and falls further behind"
+          description: Its consumers are slower than the producers. Speed them up, or add consumers and partitions.
 
       # The coordinator aborts a transaction after transaction.max.timeout.ms at the latest, by default 15 minutes.
       - alert: OttlaHangingTransaction

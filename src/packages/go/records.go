@@ -20,6 +20,8 @@ type Message struct {
 	Headers    []Header
 	// Partition is by default chosen by the key. See the function Partition.
 	Partition *int32
+	// Timestamp is by default the broker's time.
+	Timestamp time.Time
 }
 
 // Header is a header of a record. A nil Value is null.
@@ -61,8 +63,11 @@ type Record struct {
 type Data struct {
 	// Bytes is nil for a tombstone or a missing key.
 	Bytes []byte
-	// JSON is set if the bytes are a JSON object or array, or if a registered schema has decoded them.
+	// JSON is set if the bytes are a JSON object or array, or if a registered schema has decoded them. If the
+	// topic has a subject, only the latter counts.
 	JSON json.RawMessage
+	// SchemaID is the id of the registered schema that the bytes were written with, or 0.
+	SchemaID int
 
 	decodeError string
 }
@@ -82,6 +87,9 @@ func (c *Controls) Produce(t testing.TB, topic string, message Message) Produced
 func (c *Controls) TryProduce(topic string, message Message) (produced Produced, err error) {
 	body := fields{"topic": topic, "partition": message.Partition, "create": true, "retry": true}
 	body["headers"] = headerPairs(message.Headers)
+	if !message.Timestamp.IsZero() {
+		body["timestamp"] = message.Timestamp.UnixMilli()
+	}
 	if err = errors.Join(body.setData("key", message.Key), body.setData("value", message.Value)); err == nil {
 		c.producing.Lock()
 		defer c.producing.Unlock()
@@ -135,12 +143,13 @@ func (d Data) String() string {
 }
 
 // Decode stores the decoded data in target, as json.Unmarshal does. In an interface, a number becomes a json.Number,
-// plain text a string, and other bytes a []byte.
+// plain text a string, and other bytes a []byte. It fails for bytes without a schema id, if the registry has the
+// subject TOPIC-key or TOPIC-value for them.
 func (d Data) Decode(target any) error {
 	content := d.JSON
 	switch {
 	case d.decodeError != "":
-		return fmt.Errorf("the bytes cannot be decoded with their schema: %s", d.decodeError)
+		return fmt.Errorf("the bytes cannot be decoded: %s", d.decodeError)
 	case d.Bytes == nil:
 		content = []byte("null")
 	case content == nil:
@@ -171,12 +180,13 @@ func (d Data) decodePlain(target any) error {
 type wireData struct {
 	Base64      []byte
 	JSON        string
+	SchemaID    int    `json:"schema_id"`
 	DecodeError string `json:"decode_error"`
 }
 
 func (w *wireData) data() (data Data) {
 	if w != nil {
-		data = Data{Bytes: w.Base64, decodeError: w.DecodeError}
+		data = Data{Bytes: w.Base64, SchemaID: w.SchemaID, decodeError: w.DecodeError}
 		if w.JSON != "" {
 			data.JSON = json.RawMessage(w.JSON)
 		}

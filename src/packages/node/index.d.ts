@@ -50,6 +50,8 @@ export interface NewRecord {
   readonly headers?: RecordHeaders;
   /** By default, the key chooses the partition. */
   readonly partition?: number;
+  /** A Date, or milliseconds since 1970. By default it is the broker's time. */
+  readonly timestamp?: number | Date;
 }
 
 /** Which records `records` returns. Without `count`, it returns at once those that are there. */
@@ -77,7 +79,8 @@ export interface StoredRecord {
   readonly key: any;
   /**
    * Parsed JSON, also from Avro, Protobuf or JSON Schema, or else a string, or else a Buffer. An unsafe integer is a
-   * BigInt, and any other number that would be rounded is a string. Reading it throws if its schema cannot decode it.
+   * BigInt, and any other number that would be rounded is a string. Reading it throws if its schema cannot decode it,
+   * or if it has no schema id although the subject TOPIC-value exists.
    */
   readonly value: any;
   /** The headers as text. Of a repeated name, it has the last. */
@@ -88,6 +91,9 @@ export interface StoredRecord {
   /** A Buffer with the bytes as they are stored. */
   readonly keyBytes: Uint8Array | null;
   readonly valueBytes: Uint8Array | null;
+  /** The id of the registered schema that the key or value was written with. */
+  readonly keySchemaId: number | null;
+  readonly valueSchemaId: number | null;
   /** All headers in their order. */
   readonly rawHeaders: readonly (readonly [string, Uint8Array | null])[];
 }

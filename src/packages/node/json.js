@@ -37,6 +37,7 @@ function significantDigits(number) {
 function stringify(value) {
   const json = JSON.stringify(value, function (name, each) {
     if (typeof each === "bigint") return `${BIGINT}${each}`;
+    if (Object.is(each, -0)) return `${BIGINT}-0`;
     if (types.isMap(each)) return Object.fromEntries(each);
     if (types.isSet(each)) return [...each];
     if (typeof each === "number" && !Number.isFinite(each)) throw new TypeError(`${each} cannot be written as JSON`);

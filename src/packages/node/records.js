@@ -6,7 +6,7 @@ const { inspect, types } = require("node:util");
 const { parse, stringify } = require("./json");
 const { checkObject } = require("./options");
 
-/** @typedef {{base64: string, json?: string, decode_error?: string} | null} Data */
+/** @typedef {{base64: string, json?: string, schema_id?: number, decode_error?: string} | null} Data */
 
 /** @type {(query: import("./index").RecordQuery, start?: string) => object} */
 function queryFields(query, start) {
@@ -18,10 +18,20 @@ function queryFields(query, start) {
 
 /** @param {import("./index").NewRecord} record */
 function produceFields(record) {
-  checkObject("the record", record, ["key", "value", "headers", "partition"]);
+  checkObject("the record", record, ["key", "value", "headers", "partition", "timestamp"]);
   const { key, value, headers, partition } = record;
   const data = { ...dataFields("key", key), ...dataFields("value", value) };
-  return { ...data, headers: headerPairs(headers), partition, create: true, retry: true };
+  const timestamp = millisecondsOf(record.timestamp);
+  return { ...data, headers: headerPairs(headers), partition, timestamp, create: true, retry: true };
+}
+
+/** @param {number | Date} [timestamp] */
+function millisecondsOf(timestamp) {
+  if (timestamp === undefined || timestamp === null) return undefined;
+  const milliseconds = types.isDate(timestamp) ? timestamp.getTime() : timestamp;
+  // JSON would turn NaN into null, for which the broker takes its own time.
+  if (Number.isFinite(milliseconds)) return milliseconds;
+  throw new TypeError(`the timestamp is ${inspect(timestamp)}: expected a valid Date, or milliseconds since 1970`);
 }
 
 /** @type {(name: string, data: unknown) => object} */
@@ -71,6 +81,8 @@ function storedRecord(topic, { partition, offset, timestamp, key, value, headers
     valueText: textOf(valueBytes),
     keyBytes,
     valueBytes,
+    keySchemaId: key?.schema_id ?? null,
+    valueSchemaId: value?.schema_id ?? null,
     rawHeaders,
   };
   for (const [name, data] of Object.entries({ key, value })) {

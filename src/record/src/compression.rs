@@ -15,7 +15,7 @@ use std::fmt;
 use std::io::{self, Read};
 use thiserror::Error;
 
-/// Frees the zstd context that this thread keeps for its next batch, which can take megabytes.
+/// Frees the zstd contexts that this thread keeps for its next batch, which can take megabytes.
 pub fn drop_spare_context() {
     zstd::drop_spare_context();
 }

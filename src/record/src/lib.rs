@@ -3,7 +3,8 @@
 //!
 //! Modules: [`batch`] (magic 2 batches: read, walk, build, patch, validate), [`compression`] (the four codecs, bounded),
 //! [`control`] (control records), [`codec`] and [`generated`] (schemas of the internal topics, of the metadata log, of
-//! control records and of the consumer protocol), `schema_id` (how a record names its schema in a registry).
+//! control records and of the consumer protocol), [`kept_offset`] (Ottla's own record in `__consumer_offsets`),
+//! `schema_id` (how a record names its schema in a registry).
 //! Everything here is a plain function of its input and runs on whatever thread calls it. A thread keeps its
 //! decoders and their buffers for the next batch (`scratch`).
 //!
@@ -17,5 +18,6 @@ pub mod codec;
 pub mod compression;
 pub mod control;
 pub mod generated;
+pub mod kept_offset;
 pub mod schema_id;
 mod scratch;

@@ -2,10 +2,13 @@
 
 use crate::errors::Error;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use ottla_metadata::audit::Requester;
 use serde_json::{Value, json};
 
 pub const BODY_BYTES_MAX: usize = 4 << 20;
 pub const REPLY_BYTES_MAX: usize = 64 << 20;
+/// The last query parameter of a call that a broker forwards. Earlier releases ignore it.
+const REQUESTER: &str = "ottlaRequester";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
@@ -33,6 +36,25 @@ impl Call {
     /// another version as `latest`.
     pub fn is_repeatable(&self) -> bool {
         self.method != "DELETE"
+    }
+
+    /// Returns the call with its client, for a broker to forward. The parameter is added even without a client, so
+    /// that one in the client's own query is never the last.
+    #[must_use]
+    pub fn with_requester(&self, requester: Option<&Requester>) -> Call {
+        let text = serde_json::to_string(&requester).unwrap_or_default();
+        let parameter = form_urlencoded::Serializer::new(String::new()).append_pair(REQUESTER, &text).finish();
+        let separator = if self.target.contains('?') { '&' } else { '?' };
+        Call { target: format!("{}{separator}{parameter}", self.target), ..self.clone() }
+    }
+
+    /// Removes and returns what [`Self::with_requester`] has added.
+    pub fn take_requester(&mut self) -> Option<Requester> {
+        let (target, last) = self.target.rsplit_once(['?', '&'])?;
+        let (_, text) = form_urlencoded::parse(last.as_bytes()).find(|(name, _)| name == REQUESTER)?;
+        let requester = serde_json::from_str(&text).ok().flatten();
+        self.target = target.to_owned();
+        requester
     }
 
     /// Writes the sender's byte, a line with the method and the target, and the body.
@@ -79,5 +101,24 @@ impl From<Error> for Reply {
     fn from(error: Error) -> Reply {
         let body = json!({ "error_code": error.code as u32, "message": error.message });
         Reply { status: error.code.status(), body: body.to_string().into() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_forwarded_call_names_the_brokers_requester_and_not_one_in_the_clients_query() {
+        let user =
+            |name: &str| Requester { principal: name.into(), address: [10, 0, 0, 7].into(), client_id: "".into() };
+        let plain = Call::get("/config".to_owned());
+        for call in [plain.with_requester(Some(&user("User:other"))), plain] {
+            for requester in [None, Some(user("User:a&b?\n"))] {
+                let mut forwarded = call.with_requester(requester.as_ref());
+                assert_eq!(forwarded.take_requester(), requester);
+                assert_eq!(forwarded, call);
+            }
+        }
     }
 }

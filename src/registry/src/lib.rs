@@ -5,7 +5,8 @@
 //! `compatibility`, `deletion` or `configuration`, which reads the `state` and returns [`records`] and a reply.
 //! `search` finds a schema by id, GUID or version, and `lookup` and `confluent_text` by its text. [`parsed`] leads to
 //! the three schema languages. [`validation`] serves a broker that checks the schema ids of records. `retired` has the
-//! schemas that a reset of the test controls has removed. `outcome` describes a call for the report of a failed test.
+//! schemas that a reset of the test controls has removed. `outcome` describes a call for the report of a failed test,
+//! and `audit` its changes for the audit log.
 //!
 //! Invariants
 //! - The state changes only when a record is replayed. Handlers return records.
@@ -13,6 +14,7 @@
 //! - An id that a client has received is never given to another schema of its context, unless an import asks for it.
 
 pub mod admission;
+mod audit;
 pub mod call;
 mod compatibility;
 mod configuration;

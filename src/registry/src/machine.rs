@@ -7,11 +7,12 @@ use crate::records::{Record, Stored};
 use crate::request::{Aspect, Request, Route};
 use crate::settings::CompatibilityLevel;
 use crate::state::State;
-use crate::{TOPIC, compatibility, configuration, deletion, encrypted, names, reads, register, retired, search};
+use crate::{TOPIC, audit, compatibility, configuration, deletion, encrypted, names, reads, register, retired, search};
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::entries::Entries;
 use ottla_coordinator::runtime::{Cx, Replay, ReplayEnv, RequestToken, STEPS_LARGE, StateMachine, WriteFailure};
 use ottla_metadata::MetadataImage;
+use ottla_metadata::audit::Entry;
 use ottla_metadata::notes::Note;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -188,8 +189,9 @@ impl StateMachine for Registry {
     type Response = Result<Reply, KafkaError>;
     type TimerKey = Infallible;
     type TimerTask = ();
-    type Followup = Infallible;
-    type Call = Infallible;
+    type Followup = Entry;
+    /// A committed change, for the audit log.
+    type Call = Entry;
 
     /// A request is small if it neither parses a schema nor iterates over many.
     fn steps(&self, request: &Request, _: ottla_base::clock::Now) -> usize {
@@ -211,7 +213,8 @@ impl StateMachine for Registry {
         }
         // Each record is valid without the later ones, so a batch may be split anywhere.
         let split_points = (1..records.len()).collect();
-        cx.write_entries(Entries::Divisible(records, split_points), Replay::Yes, None);
+        let entry = (!records.is_empty()).then(|| audit::describe(request.requester.as_ref(), &self.state, &records));
+        cx.write_entries(Entries::Divisible(records, split_points), Replay::Yes, entry);
         cx.reply_when_committed(token, Ok(reply));
     }
 
@@ -243,8 +246,10 @@ impl StateMachine for Registry {
         }
     }
 
-    fn on_decided(&mut self, followup: Infallible, _: Result<(), WriteFailure>, _: &mut Cx<'_, Self>) {
-        match followup {}
+    fn on_decided(&mut self, entry: Entry, written: Result<(), WriteFailure>, cx: &mut Cx<'_, Self>) {
+        if written.is_ok() {
+            cx.call(entry);
+        }
     }
 
     fn on_high_watermark(&mut self, high_watermark: i64, _: &mut ReplayEnv<'_, Self>) {

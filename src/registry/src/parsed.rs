@@ -168,16 +168,36 @@ impl Parsed {
             Parsed::Json(schema) => schema.decode_to(payload, extent),
             Parsed::Protobuf(schema) => {
                 let decode = |style| schema.decode_to(payload, style, extent);
-                decode(protobuf::Style::Defaults).or_else(|_| decode(protobuf::Style::Brief))
+                decode(protobuf::Style::Readable).or_else(|_| decode(protobuf::Style::Brief))
             }
         }
     }
 
-    /// Decodes Protobuf with defaults, and with the field names of the `.proto` file. Returns `None` for other schema
-    /// types, whose fields have only one name.
-    pub fn decode_to_field_names(&self, payload: &[u8]) -> Option<DecodedText> {
-        let Parsed::Protobuf(schema) = self else { return None };
-        schema.decode_to(payload, protobuf::Style::DefaultsWithFieldNames, Extent::ALL).ok()
+    /// Decodes a record in the second spelling that a filter accepts, if it has one: Protobuf with the field names of the
+    /// `.proto` file, and Avro without the names of branches and with decimals as numbers.
+    pub fn decode_for_filters(&self, payload: &[u8]) -> Option<DecodedText> {
+        match self {
+            Parsed::Avro(schema) if schema.differs_for_filters() => {
+                schema.decode_as(payload, avro::Style::ForFilters).ok()
+            }
+            Parsed::Protobuf(schema) => {
+                schema.decode_to(payload, protobuf::Style::DefaultsWithFieldNames, Extent::ALL).ok()
+            }
+            _ => None,
+        }
+    }
+
+    /// Decodes a record without the names of Avro's branches or of its Protobuf message, if it may have any.
+    pub fn decode_unnamed(&self, payload: &[u8]) -> Option<DecodedText> {
+        match self {
+            Parsed::Avro(schema) if schema.differs_for_filters() => {
+                schema.decode_as(payload, avro::Style::Unnamed).ok()
+            }
+            Parsed::Protobuf(schema) if schema.later_message_of(payload).is_some() => {
+                schema.decode_to(payload, protobuf::Style::Defaults, Extent::ALL).ok()
+            }
+            _ => None,
+        }
     }
 
     /// Encodes readable JSON. `message` selects the Protobuf message type, and defaults to the first. Returns

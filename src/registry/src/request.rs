@@ -8,6 +8,7 @@ use crate::settings::LEVEL;
 use bytes::Bytes;
 use ottla_base::json::values_in;
 use ottla_metadata::acl::{Operation, Resource};
+use ottla_metadata::audit::Requester;
 use serde_json::{Map, Value};
 
 /// The maximum number of JSON values in a request body, because a parsed value takes far more memory than its text.
@@ -78,6 +79,8 @@ pub struct Request {
     body: Bytes,
     /// The reason why the broker currently rejects writes. Requests that write nothing are still served.
     pub write_rejection: Option<String>,
+    /// The client that the audit log names.
+    pub requester: Option<Requester>,
 }
 
 impl Request {
@@ -105,7 +108,7 @@ impl Request {
         };
         // No parameter affects a constant response.
         let parameters = Parameters::of(if matches!(route, Route::Fixed(_)) { "" } else { query }, &base)?;
-        Ok(Request { route, parameters, body: call.body.clone(), write_rejection: None })
+        Ok(Request { route, parameters, body: call.body.clone(), write_rejection: None, requester: None })
     }
 
     /// Returns the context that the request names.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::error::Error;
 use std::io::{BufWriter, Write};
 
-use ottla_schema::avro::Schema;
+use ottla_schema::avro::{Schema, Style};
 use ottla_schema::{Invalid, Language, Referenced, Work};
 use serde_json::{Value, json};
 
@@ -20,7 +20,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         }
         if let (Ok(writer), Some(hex)) = (&writer, case["payload"].as_str()) {
             let bytes = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16));
-            let decoded = writer.decode(&bytes.collect::<Result<Vec<u8>, _>>()?);
+            let decoded = writer.decode_as(&bytes.collect::<Result<Vec<u8>, _>>()?, Style::Unnamed).map(|it| it.text);
             response["decoded"] = json!(decoded.unwrap_or_else(|why| json!({"refused": why.0}).to_string()));
         }
         writeln!(out, "{response}")?;

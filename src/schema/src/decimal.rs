@@ -7,6 +7,7 @@ pub(crate) const DIGITS_MAX: usize = 1000;
 const EXPONENT_MAX: u64 = 999_999_999;
 
 /// Returns a JSON number as Java's `BigDecimal` prints it, with all its digits, or `None` if it exceeds the limits.
+/// Unlike there, a zero keeps its sign, because -0.0 is another double than 0.0.
 pub(crate) fn stored(text: &str) -> Option<String> {
     let (is_negative, digits, exponent) = parts(text)?;
     let is_within =
@@ -21,7 +22,7 @@ fn parts(text: &str) -> Option<(bool, String, i64)> {
     let digits: String =
         whole.chars().chain(fraction.chars()).skip_while(|letter| matches!(letter, '-' | '0')).collect();
     let exponent = i64::from(exponent.parse::<i32>().ok()?) - fraction.len() as i64;
-    Some((text.starts_with('-') && !digits.is_empty(), digits, exponent))
+    Some((text.starts_with('-'), digits, exponent))
 }
 
 fn spelled(is_negative: bool, digits: &str, exponent: i64) -> String {

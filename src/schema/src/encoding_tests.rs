@@ -1,6 +1,9 @@
 //! Tests the conversion from JSON to records and back, in all three schema languages.
 
-use crate::{Invalid, Language, avro, json, protobuf};
+use ottla_seed_runner::fuzz;
+use ottla_seed_runner::samples::{self, Sample};
+
+use crate::{Extent, Invalid, Language, avro, json, protobuf};
 
 /// Returns the encoded bytes, unless they are the text itself, and what a console consumer prints for them.
 fn round_trip(language: &str, schema: &str, text: &str) -> Result<String, Invalid> {
@@ -37,6 +40,50 @@ fn records_are_encoded_printed_or_rejected_as_in_the_case_file() {
         }
     }
     assert!(count > 90 && wrong.is_empty(), "of {count}:\n{}", wrong.join("\n"));
+}
+
+#[test]
+fn decoding_and_encoding_a_generated_record_gives_its_bytes_unless_it_is_inexact() {
+    let (mut exact, mut inexact) = (0, 0);
+    fuzz::cases("decoded records", 500, |rng| {
+        for Sample { language, schema: text, payload, may_be_inexact } in samples::of_each_language(rng) {
+            let (decoded, encoded) = match language {
+                "AVRO" => {
+                    let schema = avro::Schema::parse(&text, &[]).expect(&text);
+                    let decoded = schema.decode_to(&payload, Extent::ALL).expect(&text);
+                    let encoded = schema.encode_readable(&decoded.text).map(Option::unwrap);
+                    (decoded, encoded)
+                }
+                "PROTOBUF" => {
+                    let schema = protobuf::Schema::parse(&text, &[]).expect(&text);
+                    let decoded = schema.decode_to(&payload, protobuf::Style::Readable, Extent::ALL).expect(&text);
+                    let encoded = schema.encode_readable(None, &decoded.text);
+                    (decoded, encoded)
+                }
+                _ => {
+                    let schema = json::Schema::parse(&text, &[]).expect(&text);
+                    let decoded = schema.decode_to(&payload, Extent::ALL).expect(&text);
+                    let encoded = schema.encode_as_given(&decoded.text).map(String::into_bytes);
+                    (decoded, encoded)
+                }
+            };
+            if let Some(why) = decoded.inexact {
+                assert!(may_be_inexact, "{why}: {} of {text}", decoded.text);
+                inexact += 1;
+            } else {
+                assert_eq!(encoded, Ok(payload), "{} of {text}", decoded.text);
+                exact += 1;
+            }
+        }
+    });
+    assert!(exact > inexact, "{exact} records are exact, and {inexact} are not");
+}
+
+#[test]
+fn a_zero_keeps_its_sign_in_a_record_but_not_in_a_stored_json_schema() {
+    let schema = json::Schema::parse(r#"{"enum":[-0.0,-0.5]}"#, &[]).unwrap();
+    assert_eq!(schema.stored(false), r#"{"enum":[0.0,-0.5]}"#);
+    assert_eq!(schema.encode_as_given("-0.0").unwrap(), "-0.0");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! `serde_json::Value` would change a schema's stored form, and so its id: it rounds numbers to 64 bits, may misparse a
 //! double by one bit, rejects comments, and prints numbers and escapes differently from Java.
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt::Write;
 
@@ -67,34 +68,88 @@ pub fn canonical_json(text: &str) -> Option<String> {
     parse(text, "the text", Dialect::Strict).ok().map(|json| json.print(Keys::Canonical))
 }
 
-/// Checks that `text` is one JSON value, without building it.
-pub(crate) fn check(text: &str, what: &str) -> Result<(), Invalid> {
-    Parser { keeps_values: false, ..Parser::new(text, what, Dialect::Strict) }.document().map(drop)
+/// A bracket, a string with its quotes, or a literal.
+#[derive(Clone, Copy)]
+pub(crate) struct Token<'a> {
+    pub text: &'a str,
+    /// Whether it is a string without escapes.
+    pub is_plain: bool,
+}
+
+/// Checks that `text` is one JSON value, without building it, and passes its tokens to `each`.
+pub(crate) fn check<'a>(text: &'a str, what: &'a str, each: impl FnMut(Token<'a>)) -> Result<(), Invalid> {
+    let mut parser = Parser::new(text, what, Dialect::Strict);
+    parser.tokens(each)?;
+    parser.end()
 }
 
 struct Parser<'a> {
     text: &'a str,
     what: &'a str,
     dialect: Dialect,
-    keeps_values: bool,
     at: usize,
     values: usize,
 }
 
 impl<'a> Parser<'a> {
     fn new(text: &'a str, what: &'a str, dialect: Dialect) -> Parser<'a> {
-        Parser { text, what, dialect, keeps_values: true, at: 0, values: 0 }
+        Parser { text, what, dialect, at: 0, values: 0 }
     }
 
     fn document(&mut self) -> Result<Json, Invalid> {
         let value = self.value(0)?;
+        self.end().map(|()| value)
+    }
+
+    fn end(&mut self) -> Result<(), Invalid> {
         // After the value, Avro accepts control characters but no comment.
         let (is_blank, end): (fn(&u8) -> bool, _) = match self.dialect {
             Dialect::Avro => (|byte| *byte <= b' ', "the end of the text"),
             Dialect::Strict => (is_whitespace, "the end"),
         };
         self.skip_while(is_blank);
-        if self.rest().is_empty() { Ok(value) } else { Err(self.expected(end)) }
+        if self.rest().is_empty() { Ok(()) } else { Err(self.expected(end)) }
+    }
+
+    /// Reads one value. A loop is twice as fast as the recursion of `value`, and every masked record passes here.
+    #[inline]
+    fn tokens(&mut self, mut each: impl FnMut(Token<'a>)) -> Result<(), Invalid> {
+        const { assert!(DEPTH_MAX <= u128::BITS as usize) };
+        // Each open bracket has a bit, which is set for an object. The lowest is the innermost.
+        let (mut objects, mut depth) = (0u128, 0);
+        loop {
+            let first = self.peek();
+            let start = self.at;
+            let (mut is_plain, mut is_opened) = (false, false);
+            match first {
+                Some(b'[' | b'{') if depth == DEPTH_MAX => return Err(self.too_deep()),
+                Some(bracket @ (b'[' | b'{')) => {
+                    (objects, depth, is_opened) = (objects << 1 | u128::from(bracket == b'{'), depth + 1, true);
+                    self.at += 1;
+                }
+                Some(b'"') => is_plain = self.skip_string()?,
+                Some(b'-' | b'0'..=b'9') => _ = self.skip_number()?,
+                _ => _ = self.literal()?,
+            }
+            each(Token { text: &self.text[start..self.at], is_plain });
+            loop {
+                if depth == 0 {
+                    return Ok(());
+                }
+                let end = if objects & 1 == 1 { "}" } else { "]" };
+                match self.peek() {
+                    Some(byte) if byte == end.as_bytes()[0] => self.at += 1,
+                    _ if is_opened => break,
+                    Some(b',') => break self.at += 1,
+                    _ => return Err(self.expected(&format!("',' or '{end}'"))),
+                }
+                each(Token { text: &self.text[self.at - 1..self.at], is_plain: false });
+                (objects, depth, is_opened) = (objects >> 1, depth - 1, false);
+            }
+            if objects & 1 == 1 {
+                each(self.key()?);
+            }
+        }
     }
 
     fn value(&mut self, depth: usize) -> Result<Json, Invalid> {
@@ -103,7 +158,7 @@ impl<'a> Parser<'a> {
         match first {
             Some(b'[') => self.array(depth + 1),
             Some(b'{') => self.object(depth + 1),
-            Some(b'"') => self.string().map(Json::String),
+            Some(b'"') => self.string().map(|token| Json::String(token.unquoted().into_owned())),
             _ if self.dialect == Dialect::Avro => self.avro_literal(),
             _ => self.literal(),
         }
@@ -118,41 +173,36 @@ impl<'a> Parser<'a> {
             Dialect::Avro if depth > AVRO_DEPTH_MAX => {
                 format!("{what}'s JSON is nested more than {AVRO_DEPTH_MAX} levels deep")
             }
-            Dialect::Strict if self.keeps_values && self.values > VALUES_MAX => {
+            Dialect::Strict if self.values > VALUES_MAX => {
                 format!("{what} has more than {VALUES_MAX} JSON values, those of references included")
             }
-            Dialect::Strict if depth == DEPTH_MAX && matches!(first, Some(b'[' | b'{')) => {
-                format!("{what} is nested more than {DEPTH_MAX} deep {}", self.position())
-            }
+            Dialect::Strict if depth == DEPTH_MAX && matches!(first, Some(b'[' | b'{')) => return Err(self.too_deep()),
             _ => return Ok(()),
         }))
+    }
+
+    fn too_deep(&self) -> Invalid {
+        Invalid(format!("{} is nested more than {DEPTH_MAX} deep {}", self.what, self.position()))
     }
 
     fn array(&mut self, depth: usize) -> Result<Json, Invalid> {
         let mut items = Vec::new();
         let mut has_next = self.has_first("]");
         while has_next {
-            let item = self.value(depth)?;
-            if self.keeps_values {
-                items.push(item);
-            }
+            items.push(self.value(depth)?);
             has_next = self.has_next("]")?;
         }
         Ok(Json::Array(items))
     }
 
     fn object(&mut self, depth: usize) -> Result<Json, Invalid> {
-        let mut members = self.keeps_values.then(Box::<Members>::default);
+        let mut members = Box::<Members>::default();
         let mut has_next = self.has_first("}");
         while has_next {
-            let key = self.key()?;
-            let value = self.value(depth)?;
-            if let Some(members) = &mut members {
-                members.insert(key, value);
-            }
+            members.insert(self.key()?.unquoted().into_owned(), self.value(depth)?);
             has_next = self.has_next("}")?;
         }
-        Ok(members.map_or(Json::Null, Json::Object))
+        Ok(Json::Object(members))
     }
 
     /// Consumes the opening bracket, and also `end` if the array or object is empty.
@@ -171,7 +221,8 @@ impl<'a> Parser<'a> {
         if has_next || self.eat(end) { Ok(has_next) } else { Err(self.expected(&format!("',' or '{end}'"))) }
     }
 
-    fn key(&mut self) -> Result<String, Invalid> {
+    #[inline(always)]
+    fn key(&mut self) -> Result<Token<'a>, Invalid> {
         if self.peek() != Some(b'"') {
             return Err(self.expected_string("a name in double quotes"));
         }
@@ -180,7 +231,16 @@ impl<'a> Parser<'a> {
         if self.eat(":") { Ok(key) } else { Err(self.expected("':'")) }
     }
 
-    fn string(&mut self) -> Result<String, Invalid> {
+    #[inline(always)]
+    fn string(&mut self) -> Result<Token<'a>, Invalid> {
+        let start = self.at;
+        let is_plain = self.skip_string()?;
+        Ok(Token { text: &self.text[start..self.at], is_plain })
+    }
+
+    /// Checks a string, and returns whether it has no escapes.
+    #[inline(always)]
+    fn skip_string(&mut self) -> Result<bool, Invalid> {
         let (mut end, mut is_plain) = (self.at + 1, true);
         loop {
             end += plain_bytes(self.text.as_bytes().get(end..).unwrap_or_default());
@@ -191,14 +251,11 @@ impl<'a> Parser<'a> {
                 None => return Err(self.expected_string("a string that ends")),
             }
         }
-        let string = if is_plain && !self.keeps_values {
-            String::new()
-        } else {
-            serde_json::from_str(&self.text[self.at..=end])
-                .map_err(|_| self.expected_string("a string without control characters or wrong escapes"))?
-        };
+        if !is_plain && unescaped(&self.text[self.at..=end]).is_none() {
+            return Err(self.expected_string("a string without control characters or wrong escapes"));
+        }
         self.at = end + 1;
-        Ok(string)
+        Ok(is_plain)
     }
 
     /// Reads a literal as one word, so that an error points to the word's start.
@@ -222,8 +279,9 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn number(&mut self) -> Result<Json, Invalid> {
-        let start = self.at;
+    /// Checks a number, and returns whether it has neither a fraction nor an exponent.
+    #[inline]
+    fn skip_number(&mut self) -> Result<bool, Invalid> {
         self.eat("-");
         if !self.eat("0") {
             self.digits()?;
@@ -236,10 +294,15 @@ impl<'a> Parser<'a> {
             let _has_sign = self.eat("+") || self.eat("-");
             self.digits()?;
         }
+        Ok(self.at == integer_end)
+    }
+
+    fn number(&mut self) -> Result<Json, Invalid> {
+        let start = self.at;
+        let is_integer = self.skip_number()?;
         let text = &self.text[start..self.at];
         match self.dialect {
-            _ if !self.keeps_values => Ok(Json::Null),
-            Dialect::Avro if self.at > integer_end => Ok(Json::double(text.parse().unwrap_or(f64::NAN))),
+            Dialect::Avro if !is_integer => Ok(Json::double(text.parse().unwrap_or(f64::NAN))),
             Dialect::Avro => Ok(Json::Number(if text == "-0" { "0" } else { text }.to_owned())),
             Dialect::Strict => decimal::stored(text).map(Json::Number).ok_or_else(|| {
                 let excess = format!("more than {} digits, or too large an exponent", decimal::DIGITS_MAX);
@@ -268,8 +331,15 @@ impl<'a> Parser<'a> {
     }
 
     /// Skips white space and Avro's comments, and returns the next byte. A comment that does not end is not skipped.
-    #[inline]
+    #[inline(always)]
     fn peek(&mut self) -> Option<u8> {
+        match self.text.as_bytes().get(self.at) {
+            Some(&byte) if byte > b' ' && byte != b'/' => Some(byte),
+            _ => self.peek_after_blanks(),
+        }
+    }
+
+    fn peek_after_blanks(&mut self) -> Option<u8> {
         self.skip_while(is_whitespace);
         if self.dialect == Dialect::Avro {
             self.skip_comments();
@@ -309,13 +379,30 @@ impl<'a> Parser<'a> {
     }
 }
 
+impl<'a> Token<'a> {
+    /// Returns the content of a string, and the text of any other token.
+    #[inline(always)]
+    pub(crate) fn unquoted(self) -> Cow<'a, str> {
+        match self.is_plain {
+            true => self.text[1..self.text.len() - 1].into(),
+            false if self.text.starts_with('"') => unescaped(self.text).unwrap_or_default().into(),
+            false => self.text.into(),
+        }
+    }
+}
+
+#[inline(never)]
+fn unescaped(quoted: &str) -> Option<String> {
+    serde_json::from_str(quoted).ok()
+}
+
 fn is_whitespace(byte: &u8) -> bool {
     matches!(byte, b' ' | b'\t' | b'\r' | b'\n')
 }
 
 /// Returns the number of bytes before the first quote, backslash or control character. It takes eight at a time.
-#[inline]
-pub(crate) fn plain_bytes(text: &[u8]) -> usize {
+#[inline(always)]
+fn plain_bytes(text: &[u8]) -> usize {
     const ONES: u64 = u64::MAX / 255;
     let (words, rest) = text.as_chunks::<8>();
     for (index, word) in words.iter().enumerate() {
@@ -458,6 +545,28 @@ pub(crate) fn integer<T: TryFrom<i128>>(text: &str) -> Option<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn checking_and_parsing_agree_on_every_short_text() {
+        let pieces =
+            ["{", "}", "[", "]", ",", ":", " ", r#""a""#, r#""\n""#, r#""\x""#, "\"", "-1.5", "0", "nul", "true"];
+        let mut texts = vec![String::new()];
+        for length in 1..=4 {
+            let shorter = texts.split_off(texts.len() - pieces.len().pow(length - 1));
+            texts.extend(shorter.iter().cloned());
+            texts.extend(shorter.iter().flat_map(|text| pieces.map(|piece| format!("{text}{piece}"))));
+        }
+        let nested = [DEPTH_MAX, DEPTH_MAX + 1].map(|depth| format!("{}{}", "[".repeat(depth), "]".repeat(depth)));
+        for text in texts.iter().flat_map(|it| [it.clone(), format!(r#"[{{"k":{it}}},[]]"#)]).chain(nested) {
+            let mut tokens = String::new();
+            let checked = check(&text, "it", |token| tokens += token.text);
+            assert_eq!(checked, parse(&text, "it", Dialect::Strict).map(drop), "{text}");
+            assert!(
+                checked.is_err() || tokens.replace([',', ':', ' '], "") == text.replace([',', ':', ' '], ""),
+                "{text}"
+            );
+        }
+    }
 
     #[test]
     fn plain_text_ends_at_the_first_special_byte() {

@@ -4,6 +4,8 @@
 //! Each also has `encode`, which turns JSON text into a record as Confluent's console producers do.
 //!
 //! Invariant: no text and no record causes a panic, a stack of more than 512 KiB, or more work than [`Work`] allows.
+//! Invariant: `encode_readable` of a decoded record gives the same data or an error, unless the record is [`Inexact`].
+//! The bytes may differ where readers see no difference, as in the order of a map or the bits of a NaN.
 //! Parsing, comparing, encoding and decoding reserve their memory, so in a node they may block the thread, or be denied.
 //!
 //! Avro and JSON Schema are parsed here, because stored texts and verdicts must be Java's, and the work bounded.
@@ -48,6 +50,21 @@ pub struct Referenced<'a> {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Invalid(pub String);
+
+/// Data of a record that its JSON cannot express.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Inexact {
+    #[error("it has fields that its schema does not declare")]
+    UnknownField,
+    #[error("it has a google.protobuf.Value or NullValue that JSON cannot express")]
+    DynamicValue,
+    #[error("it has a string that is not UTF-8")]
+    NotUtf8,
+    #[error("it has a union whose branch cannot be selected in JSON")]
+    Branch,
+    #[error("it is an encoded null, and null in JSON is written as no bytes at all")]
+    Null,
+}
 
 /// Why a reader cannot read what a writer writes.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@
 
 use ottla_base::work_memory::Reservation;
 
-use crate::{DECODED_BYTES_MAX, Invalid};
+use crate::{DECODED_BYTES_MAX, Inexact, Invalid};
 
 /// A reservation that grows in steps, because each step of a large one takes a lock.
 #[derive(Debug, Default)]
@@ -84,6 +84,8 @@ impl Extent {
 #[derive(Debug)]
 pub struct DecodedText {
     pub text: String,
+    /// Why encoding `text` could silently give other data. Without a reason, it gives the same data or is rejected.
+    pub inexact: Option<Inexact>,
     pub(crate) _memory: Memory,
 }
 

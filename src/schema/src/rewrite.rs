@@ -51,6 +51,11 @@ pub trait Rewriter {
     /// Returns a replacement in UTF-8, if any. Every string is passed, selected or not, because it may hold a document.
     fn string(&mut self, value: &[u8]) -> Result<Option<Vec<u8>>, Unreadable>;
 
+    /// Like [`Rewriter::string`], for a value that is known to be UTF-8.
+    fn utf8(&mut self, value: &str) -> Result<Option<Vec<u8>>, Unreadable> {
+        self.string(value.as_bytes())
+    }
+
     /// Like [`Rewriter::string`], for the key of a map.
     fn map_key(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>, Unreadable> {
         self.string(key)

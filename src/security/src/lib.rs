@@ -53,6 +53,11 @@ pub struct Credentials {
 }
 
 impl Credentials {
+    /// Whether the server has to prove its identity, by SCRAM or by a certificate for its host.
+    pub fn authenticates_server(&self) -> bool {
+        self.sasl.as_ref().is_some_and(sasl::Client::is_scram) || self.tls.as_ref().is_some_and(|tls| tls.checks_names)
+    }
+
     /// Reads a client's properties. `aws_keys` is called if they ask for Amazon MSK's IAM.
     pub fn of_tool(keys: &Keys, protocol: SecurityProtocol, aws_keys: sasl::aws::OpenKeySource) -> Result<Credentials> {
         Ok(Credentials {

@@ -49,18 +49,8 @@ impl ObjectKeys {
     }
 
     pub(crate) fn of(&self, segment: &RemoteSegment, suffix: &str) -> Result<Path> {
-        let mut prefix = self.prefix.clone();
-        let mut main = main_part(segment);
-        if let Some(custom) = segment.custom_metadata.as_deref().filter(|custom| !custom.is_empty()) {
-            Reader::new(custom).get_tags(|tag, field| {
-                match tag {
-                    1 => prefix = field.get_text(FLEXIBLE)?,
-                    2 => main = field.get_text(FLEXIBLE)?,
-                    _ => return Ok(false),
-                }
-                Ok(true)
-            })?;
-        }
+        let Fields { prefix, main, .. } = Fields::of(segment)?;
+        let (prefix, main) = (prefix.as_ref().unwrap_or(&self.prefix), main.unwrap_or_else(|| main_part(segment)));
         Ok(Path::parse(format!("{}{prefix}{main}.{suffix}", self.root))?)
     }
 
@@ -71,20 +61,60 @@ impl ObjectKeys {
 
     /// Returns the custom metadata of a segment whose objects have `size` bytes together.
     pub(crate) fn custom_metadata(&self, segment: &RemoteSegment, size: u64) -> Result<Option<Bytes>> {
-        let mut tags = Tags::default();
-        for (tag, is_included) in (0u32..).zip(self.included) {
-            tags.put(tag, is_included, |out| {
+        let [has_size, has_prefix, has_main] = self.included;
+        let fields = Fields {
+            size: has_size.then_some(size.cast_signed()),
+            prefix: has_prefix.then(|| self.prefix.clone()),
+            main: has_main.then(|| main_part(segment)),
+        };
+        self.included.contains(&true).then(|| fields.encode()).transpose()
+    }
+}
+
+/// Returns custom metadata that names the objects of `segment`, whichever topic's record has it.
+pub(crate) fn locating_metadata(segment: &RemoteSegment) -> Result<Bytes> {
+    let mut fields = Fields::of(segment)?;
+    fields.main.get_or_insert_with(|| main_part(segment));
+    fields.encode()
+}
+
+/// The values of [`FIELDS`].
+#[derive(Default)]
+struct Fields {
+    size: Option<i64>,
+    prefix: Option<String>,
+    main: Option<String>,
+}
+
+impl Fields {
+    fn of(segment: &RemoteSegment) -> Result<Fields> {
+        let mut fields = Fields::default();
+        if let Some(custom) = segment.custom_metadata.as_deref().filter(|custom| !custom.is_empty()) {
+            Reader::new(custom).get_tags(|tag, field| {
                 match tag {
-                    0 => out.put_varlong(size.cast_signed()),
-                    1 => out.put_text(FLEXIBLE, &self.prefix)?,
-                    _ => out.put_text(FLEXIBLE, &main_part(segment))?,
+                    0 => fields.size = Some(field.get_varlong()?),
+                    1 => fields.prefix = Some(field.get_text(FLEXIBLE)?),
+                    2 => fields.main = Some(field.get_text(FLEXIBLE)?),
+                    _ => return Ok(false),
                 }
-                Ok(())
+                Ok(true)
             })?;
+        }
+        Ok(fields)
+    }
+
+    fn encode(&self) -> Result<Bytes> {
+        let mut tags = Tags::default();
+        tags.put(0, self.size.is_some(), |out| {
+            out.put_varlong(self.size.unwrap_or_default());
+            Ok(())
+        })?;
+        for (tag, text) in [(1, &self.prefix), (2, &self.main)] {
+            tags.put(tag, text.is_some(), |out| out.put_text(FLEXIBLE, text.as_deref().unwrap_or_default()))?;
         }
         let mut out = BytesMut::new();
         tags.write(&mut out);
-        Ok(self.included.contains(&true).then(|| out.freeze()))
+        Ok(out.freeze())
     }
 }
 

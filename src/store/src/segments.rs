@@ -10,7 +10,7 @@ pub use presence::Presence;
 use crate::backend::{Backend, servers};
 use crate::http::RESPONSE_BYTES_MAX;
 use crate::manifest::{Index, Manifest};
-use crate::object_keys::{INDEXES, LOG, MANIFEST, ObjectKeys};
+use crate::object_keys::{INDEXES, LOG, MANIFEST, ObjectKeys, locating_metadata};
 use crate::probe::{self, Fault};
 use crate::settings::Settings;
 use crate::timeouts::{CallKind, Timeouts};
@@ -162,6 +162,11 @@ impl Store {
             }
         }
         self.names.custom_metadata(segment, sizes.iter().map(|(_, size)| size).sum())
+    }
+
+    /// Returns the custom metadata with which a segment of another topic refers to the objects of `segment`.
+    pub fn locate(segment: &RemoteSegment) -> Result<Bytes> {
+        locating_metadata(segment)
     }
 
     async fn put(&self, path: &Path, payload: PutPayload, kind: CallKind) -> Result<()> {

@@ -61,6 +61,22 @@ fn segment(size: usize) -> (RemoteSegment, SegmentData, Vec<u8>) {
 }
 
 #[tokio::test]
+async fn a_segment_of_another_topic_can_refer_to_the_objects() {
+    for fields in ["REMOTE_SIZE", "REMOTE_SIZE,OBJECT_PREFIX,OBJECT_KEY"] {
+        let dir = tempfile::tempdir().unwrap();
+        let url = format!("file://{}", dir.path().display());
+        let store = store(&[("~storage.url", &*url), ("~custom.metadata.fields.include", fields)]).unwrap();
+        let (mut segment, data, _) = segment(100);
+        segment.custom_metadata = store.copy(&segment, &data).await.unwrap();
+        for id in [8, 9] {
+            segment.custom_metadata = Some(Store::locate(&segment).unwrap());
+            segment.key = SegmentKey { topic: "u".into(), topic_id: Uuid::from_u128(id), ..segment.key };
+            assert_eq!(store.presence(&segment).await.unwrap(), Presence::Complete);
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_segment_is_copied_read_and_deleted_with_its_folders() {
     for (size, compresses) in [(0, "true"), (2_500, "false"), (2_500, "true"), (9 << 20, "false"), (9 << 20, "true")] {
         let dir = tempfile::tempdir().unwrap();

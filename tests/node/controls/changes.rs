@@ -182,6 +182,18 @@ fn json_for_a_topic_with_a_schema_is_encoded_or_rejected() {
     assert_eq!(node.of_partitions("t", "end"), json!([8]));
 }
 
+#[test]
+fn only_the_web_ui_compresses_a_record_that_exceeds_the_topics_limit() {
+    let node = Controlled::with(&[]);
+    node.write("create_topic", json!({ "topic": "t", "config": { "max.message.bytes": "1000" } }));
+    let value = "v".repeat(5000);
+    let (status, written) = node.write_when_ready("produce", json!({ "topic": "t", "value": value }));
+    assert_eq!(status, 200, "{written}");
+    assert_eq!(node.stored_value("t", &json!(0)), value.as_bytes());
+    let (_, why) = node.rejection("/control/produce", json!({ "topic": "t", "value": value }));
+    assert!(why.contains("MESSAGE_TOO_LARGE"), "{why}");
+}
+
 /// Broker 2 serves the web UI. Broker 1 is the controller, the coordinator and the leader, and broker 2 asks it as a
 /// super user.
 #[test]
@@ -221,6 +233,15 @@ fn the_users_permissions_decide_at_the_node_that_acts() {
     let by_schema = json!({ "topic": "theirs", "value": "1", "value_schema": { "subject": "absent" } });
     node.rejects("produce", by_schema, 403, "WRITE");
     node.rejects("serializer", json!({ "topic": "theirs", "field": "value" }), 403, "WRITE");
+    let of_topic = |name, id, partition| json!({ "topic": name, "id": id, "offsets": [[partition, 1]] });
+    let mine = of_topic("mine", &ids[0], 0);
+    node.rejects("preview_offsets", json!({ "group": "mine", "topic": "theirs", "to": "latest" }), 403, "READ");
+    node.rejects("preview_offsets", json!({ "group": "theirs", "topic": "mine", "to": "latest" }), 403, "READ");
+    node.rejects("reset_offsets", json!({ "group": "theirs", "topics": [mine] }), 403, "GROUP_AUTHORIZATION_FAILED");
+    for (other, status) in [(of_topic("theirs", &ids[1], 0), 403), (of_topic("mine", &ids[0], 1), 404)] {
+        node.rejects("reset_offsets", json!({ "group": "mine", "topics": [mine, other] }), status, "were not reset");
+    }
+    assert_eq!(node.write("preview_offsets", json!({ "group": "mine", "to": "latest" }))["offsets"][0]["current"], 0);
     for (name, id, status) in [("theirs", &ids[1], 403), ("mine", &ids[0], 200)] {
         for (route, body) in [
             ("produce", json!({ "topic": name, "value": "v" })),

@@ -135,8 +135,10 @@ fn a_user_sees_and_does_what_the_acls_allow() {
     assert_eq!(each(&node.ask("topics", json!({}))["topics"], "size"), json!([null, null]));
     assert_eq!(each(&node.ask("consumers", json!({ "topic": "mine" }))["groups"], "name"), json!(["g"]));
     assert_eq!(each(&node.ask("records", json!({ "topic": "mine" }))["records"], "offset"), json!([0]));
+    let mut groups = node.ask("groups", json!({}))["groups"].take();
+    assert!(groups[0].as_object_mut().unwrap().remove("age_ms").unwrap().as_i64() > Some(0));
     assert_eq!(
-        node.ask("groups", json!({}))["groups"],
+        groups,
         json!([{ "name": "g", "type": "classic", "state": "Empty", "members": 0, "lag": 2, "partial": false }])
     );
     assert_eq!(each(&node.ask("group", json!({ "group": "g" }))["offsets"], "topic"), json!(["listed", "mine"]));

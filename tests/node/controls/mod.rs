@@ -4,6 +4,7 @@ mod activity;
 mod changes;
 mod chaos;
 mod clock;
+mod decoded;
 mod diagnoses;
 mod faults;
 mod groups;

@@ -2,14 +2,18 @@
 
 use super::*;
 use crate::harness::client::Client;
+use crate::node::clock::{NEVER_FENCED, NEVER_IDLE};
 use crate::node::consumer_groups::{beat, joining, standing};
 use crate::node::groups::{commit, commit_request};
 use crate::node::security::{SETTINGS, acl, connect_at};
 use crate::node::transactions::Producer;
 use kafka_protocol::messages::{CreateAclsRequest, ShareGroupHeartbeatRequest};
 use ottla_metadata::acl::{Operation, Permission, ResourceType};
+use ottla_net::time::MovableClock;
 use ottla_protocol::generated::StreamsGroupHeartbeatRequest;
 use ottla_protocol::generated::streams_group_heartbeat_request::{Subtopology, TopicInfo, Topology};
+use std::sync::Arc;
+use std::time::Duration;
 
 /// A partition and an offset.
 type Place = (i64, i64);
@@ -209,6 +213,25 @@ fn a_lag_has_every_assigned_partition_and_says_when_it_is_partial() {
     assert_eq!(commit(&mut client, &commit_request("g", "t", "m", epoch, &[(1, 1)]), 9), [(1, 0)]);
     assert_eq!(json!(sums()), json!([[15, false], [15, false], [15, false]]));
     assert_eq!(node.ask("consumers", json!({ "topic": "unread" }))["groups"], json!([]));
+}
+
+#[test]
+fn a_group_has_the_age_of_its_oldest_unread_record() {
+    let clock = Arc::new(MovableClock::default());
+    let node = Controlled::of(&[NEVER_IDLE, NEVER_FENCED], |options| options.clock = Some(Arc::clone(&clock)));
+    let mut client = node.broker.connect();
+    create(&mut client, "t", 3, &[]);
+    for partition in 0..3 {
+        write(&mut client, partition, [now_ms() - DAY_MS]);
+        clock.advance(Duration::from_secs(3600));
+    }
+    find_coordinator(&mut client, "g");
+    let committed = commit(&mut client, &commit_request("g", "t", "", -1, &[(0, 1), (1, 0), (2, 0)]), 9);
+    assert_eq!(committed, [(0, 0), (1, 0), (2, 0)]);
+    let hours = |it: &Value| it["age_ms"].as_i64().unwrap() / 3_600_000;
+    let group = node.ask("group", json!({ "group": "g" }));
+    assert_eq!(Vec::from_iter(group["offsets"].as_array().unwrap().iter().map(hours)), [0, 2, 1]);
+    assert_eq!([hours(&group), hours(&node.ask("groups", json!({}))["groups"][0])], [2, 2]);
 }
 
 #[test]

@@ -177,8 +177,65 @@ fn values_are_encoded_and_decoded_with_the_topics_schemas() {
     node.put("t", json!({ "value": "not an order", "value_format": "string" }));
     node.put("t", json!({ "value": STANDARD.encode([0, 0, 0, 0, 2, 0xff]), "value_format": "base64" }));
     let values = each(&node.records("t", json!({})), "value");
-    assert_eq!(values[2], json!({ "base64": STANDARD.encode("not an order") }));
+    assert_eq!(values[2]["base64"], STANDARD.encode("not an order"));
     assert!(values[3]["decode_error"].is_string() && values[3]["json"].is_null(), "{values}");
+}
+
+#[test]
+fn data_without_a_registered_schema_id_has_no_decoded_form_if_its_subject_exists() {
+    let node = Controlled::of(&[], |options| options.schema_registry = Some("0".into()));
+    node.register("t-value", "AVRO", r#"{"type":"record","name":"P","fields":[{"name":"paid","type":"boolean"}]}"#);
+    node.register("keyed-key", "AVRO", r#""string""#);
+    let plain = r#"{"paid":true}"#;
+    for topic in ["t", "keyed"] {
+        node.put(topic, json!({ "key": plain, "key_format": "text", "value": plain, "value_format": "text" }));
+    }
+    for (topic, with_subject, without) in [("t", "value", "key"), ("keyed", "key", "value")] {
+        let record = node.records(topic, json!({}))[0].take();
+        let cause = format!("it has no schema id, although the subject \"{topic}-{with_subject}\" exists");
+        assert!(record[with_subject]["decode_error"].as_str().unwrap().starts_with(&cause), "{record}");
+        assert_eq!([&record[with_subject]["json"], &record[without]["json"]], [&Value::Null, &json!(plain)]);
+    }
+    node.put("t", json!({ "value": STANDARD.encode([0, 0, 0, 0, 99, 1]), "value_format": "base64" }));
+    node.put("t", json!({}));
+    let values = each(&node.records("t", json!({})), "value");
+    assert!(values[1]["decode_error"].as_str().unwrap().starts_with("it names schema 99, which is not"), "{values}");
+    assert_eq!(values[2], Value::Null, "a tombstone has no schema");
+}
+
+#[test]
+fn a_record_gets_the_timestamp_that_it_is_given() {
+    let node = without_ui(&["log.retention.ms=-1"]);
+    for timestamp in [0, 1_700_000_000_123_i64] {
+        node.put("t", json!({ "value": "v", "timestamp": timestamp }));
+    }
+    assert_eq!(each(&node.records("t", json!({})), "timestamp"), json!([0, 1_700_000_000_123_i64]));
+    for (timestamp, said) in [(json!(-1), "timestamp is -1"), (json!(1.5), "timestamp is 1.5")] {
+        let (status, message) = node.rejection("/control/produce", json!({ "topic": "t", "timestamp": timestamp }));
+        assert!(status == 400 && message.contains(said), "{message}");
+    }
+}
+
+#[test]
+fn acknowledged_records_behind_an_open_transaction_are_waited_for() {
+    let node = without_ui(&[]);
+    let mut producer = Producer::first(&node.broker);
+    node.put("t", json!({ "value": "before" }));
+    assert_eq!(producer.write(), 0);
+    assert_eq!(node.texts("t", json!({})), ["before"], "a transaction's own records are not waited for");
+    node.put("t", json!({ "value": "behind" }));
+    let expected = "Expected to read all records in topic \"t\", but found 1 within 0 ms.\n\
+                    An open transaction hides acknowledged records in t-0.\n\
+                    t-0 has uncommitted records from offset 1: the transaction of \"x\" is still open.\n\
+                    No other topic received records.";
+    for query in [json!({}), json!({ "count": 1 })] {
+        assert_eq!(node.timeout("t", query), expected);
+    }
+    thread::scope(|scope| {
+        let waiting = scope.spawn(|| node.texts("t", json!({ "count": 1 })));
+        assert_eq!(producer.end(ABORT), 0);
+        assert_eq!(waiting.join().unwrap(), ["before", "behind"]);
+    });
 }
 
 #[test]
@@ -413,7 +470,7 @@ fn a_user_needs_the_permissions_of_a_client_and_learns_of_no_other_topic() {
     assert_eq!(node.texts("secret", json!({ "since": since })), ["b"]);
 }
 
-/// Checks that faults for every API miss the controls, and that no report has their requests.
+/// Checks that faults for every API miss the controls, and that no report takes them for a client.
 fn check_unnoticed(node: &Controlled, topic: &str) {
     node.control("faults", json!({ "api": "*", "disconnect": true }));
     let since = node.start();
@@ -424,12 +481,11 @@ fn check_unnoticed(node: &Controlled, topic: &str) {
     assert_eq!(each(&node.call("GET", "/control/faults", json!({}))["faults"], "hits"), json!([0]));
     let report = node.call("GET", "/control/requests", json!({}));
     assert_eq!([&report["failed"], &report["diagnoses"]], [&json!([]); 2]);
-    let topics = report["activity"]["topics"].as_array().unwrap();
-    assert!(topics.iter().all(|topic| topic["readers"][0].is_null()), "{report}");
+    assert_eq!(each(&report["activity"]["topics"][0]["readers"], "client"), json!(["ottla"]), "{report}");
 }
 
 #[test]
-fn the_controls_get_no_faults_and_are_in_no_report() {
+fn the_controls_get_no_faults_and_count_as_no_client() {
     check_unnoticed(&without_ui(&[]), "t");
 }
 

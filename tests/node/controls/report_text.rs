@@ -79,3 +79,57 @@ fn the_startup_warnings_are_those_about_unknown_settings() {
     assert!(mistyped.ends_with("is not a broker setting: did you mean num.partitions?"), "{text}");
     assert_eq!(unknown, "These configurations '[nonsense]' were supplied but are not used yet.");
 }
+
+#[test]
+fn a_restart_is_disclosed_until_a_reset() {
+    let as_in_a_cluster = |options: &mut Options| options.admin_peers = vec![(1, "127.0.0.1:0".into())];
+    let write = |node: &Controlled| {
+        assert_eq!(produce(&mut node.broker.connect(), "t", batch(&["a"])).error_code, 0);
+        let [text, _] = report(node, "/control/report");
+        ["so these figures are incomplete", "Nobody read this topic"].map(|part| text.contains(part))
+    };
+    let node = Controlled::of(&[], as_in_a_cluster);
+    create(&mut node.broker.connect(), "t", 1, &[]);
+    assert_eq!(write(&node), [false, true]);
+    let restarted = Controlled::in_dir(crashed_copy(node.dir.path()), &[], as_in_a_cluster);
+    // This waits until the partition has a leader.
+    restarted.control("records", json!({ "topic": "t", "count": 1 }));
+    assert_eq!(write(&restarted), [true, false]);
+    restarted.control("reset", json!({ "keep_topics": true }));
+    assert_eq!(write(&restarted), [false, true]);
+}
+
+#[test]
+fn the_text_begins_with_the_headers_of_a_new_dead_letter() {
+    let node = Controlled::with(&[]);
+    let put = |topic: &str, headers: Value| {
+        node.control("produce", json!({ "topic": topic, "create": true, "retry": true, "headers": headers }))
+    };
+    put("earlier.dlq", json!([["error", "of another test"]]));
+    let mark = node.control("mark", json!({}))["mark"].take();
+    put("orders", json!([["error", "no dead letter"]]));
+    put("orders.DLT", json!([["error", "not the last"]]));
+    put("orders.DLT", json!([["trace", null], ["kafka_dlt-exception-message", "no price\n"]]));
+    let [text, problems] = report(&node, &format!("/control/report/{mark}"));
+    let expected = r#"ottla: the headers of the last dead letters:
+  offset 1 of orders.DLT-0:
+    "kafka_dlt-exception-message": "no price\n"
+    "trace": null
+ottla: what happened"#;
+    assert!(text.starts_with(expected), "{text}");
+    assert_eq!(problems, "");
+}
+
+#[test]
+fn the_headers_of_a_dead_letter_need_the_permission_to_read_it() {
+    let mut node = Controlled::with(security::SETTINGS);
+    node.log_in("admin", "admin");
+    node.control("produce", json!({ "topic": "dlq", "create": true, "retry": true, "headers": [["error", "secret"]] }));
+    node.allow_alice(Operation::Alter, ResourceType::Cluster, "kafka-cluster");
+    node.allow_alice(Operation::Describe, ResourceType::Topic, "dlq");
+    node.log_in("alice", "alice");
+    let [text, _] = report(&node, "/control/report");
+    assert!(text.contains("topic \"dlq\"") && !text.contains("secret"), "{text}");
+    node.allow_alice(Operation::Read, ResourceType::Topic, "dlq");
+    assert!(report(&node, "/control/report")[0].contains("secret"));
+}

@@ -10,6 +10,7 @@ use kafka_protocol::messages::*;
 use ottla_base::ids::Uuid;
 use ottla_metadata::requests::{Request, Reset};
 
+const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 const UNKNOWN_MEMBER_ID: i16 = 25;
 const REBALANCE_IN_PROGRESS: i16 = 27;
 const INVALID_PRODUCER_ID_MAPPING: i16 = 49;
@@ -29,6 +30,22 @@ fn end_of_epoch(client: &mut Client, topic: &str, epoch: i32) -> i64 {
     let partition = OffsetForLeaderPartition::default().with_current_leader_epoch(-1).with_leader_epoch(epoch);
     let topic = OffsetForLeaderTopic::default().with_topic(name(topic)).with_partitions(vec![partition]);
     client.call(&OffsetForLeaderEpochRequest::default().with_topics(vec![topic]), 4).topics[0].partitions[0].end_offset
+}
+
+#[test]
+fn only_a_topic_that_a_reset_has_deleted_is_auto_created_without_an_error() {
+    let node = Controlled::with(&[]);
+    let mut client = node.broker.connect();
+    create(&mut client, "t", 3, &[]);
+    node.control("reset", json!({}));
+    let error_of = |client: &mut Client, topic| {
+        let topic = metadata_request::MetadataRequestTopic::default().with_name(Some(name(topic)));
+        let request = MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(true);
+        client.call(&request, 12).topics[0].error_code
+    };
+    assert_eq!([error_of(&mut client, "t"), error_of(&mut client, "new")], [0, UNKNOWN_TOPIC_OR_PARTITION]);
+    delete(&mut client, "t");
+    assert_eq!(error_of(&mut client, "t"), UNKNOWN_TOPIC_OR_PARTITION);
 }
 
 #[test]

@@ -4,6 +4,7 @@
 mod keytabs;
 mod logins;
 mod metrics;
+mod nodes;
 mod oracle;
 mod provider;
 mod registry;

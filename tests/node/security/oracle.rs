@@ -64,7 +64,7 @@ fn our_authorizer_decides_as_kafkas() {
                 (authorizer.decide(&who(principal), from(address), operation, resource(kind, name)).allows(), expected)
             }
             ["some", principal, address, expected] => {
-                (authorizer.may_write_some_topic(&who(principal), from(address)), expected)
+                (authorizer.allows_on_some_topic(&who(principal), from(address), Operation::Write), expected)
             }
             _ => panic!("line {number}: {line}"),
         };

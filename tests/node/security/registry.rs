@@ -6,6 +6,10 @@ use crate::node::admin_listener::send;
 use crate::node::groups::join_request;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use kafka_protocol::messages::alter_user_scram_credentials_request::{
+    ScramCredentialDeletion, ScramCredentialUpsertion,
+};
+use ottla_base::scram::ScramMechanism;
 use serde_json::json;
 
 const MODULES: &str = "org.apache.kafka.common.security";
@@ -90,6 +94,32 @@ fn unsigned_token() -> String {
     let claims = json!({ "sub": "admin", "iat": now_ms() / 1000 - 60, "exp": now_ms() / 1000 + 3600 });
     let [header, claims] = [json!({ "alg": "none" }), claims].map(|it| URL_SAFE_NO_PAD.encode(it.to_string()));
     format!("Bearer {header}.{claims}.")
+}
+
+#[test]
+fn a_scram_password_that_was_used_is_rejected_once_it_is_changed_or_deleted() {
+    let registry = Registry::with(SETTINGS);
+    let (metadata, hash) = (&registry.broker.node().unwrap().node().metadata, ScramMechanism::Sha256);
+    let stored_key = || metadata.image().scram_credential(hash.type_id(), "sam").map(|it| it.stored_key.clone());
+    let change = |request: AlterUserScramCredentialsRequest| {
+        let before = stored_key();
+        assert_eq!(connect_as(&registry.broker, "admin").call(&request, 0).results[0].error_code, 0);
+        wait_for("the credential", || stored_key() != before);
+    };
+    let set = |password: &str| {
+        let user = ScramCredentialUpsertion::default().with_name(s("sam")).with_mechanism(hash.type_id());
+        let salted = hash.salted_password(password, b"salt", 4096);
+        let user = user.with_iterations(4096).with_salt(b"salt".to_vec().into()).with_salted_password(salted.into());
+        change(AlterUserScramCredentialsRequest::default().with_upsertions(vec![user]));
+    };
+    let status = |password: &str| registry.status(&format!("Basic {}", STANDARD.encode(format!("sam:{password}"))));
+    set("first");
+    assert_eq!(["first", "first", "second"].map(status), [200, 200, 401]);
+    set("second");
+    assert_eq!(["first", "second", "second"].map(status), [401, 200, 200]);
+    let deletion = ScramCredentialDeletion::default().with_name(s("sam")).with_mechanism(hash.type_id());
+    change(AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion]));
+    assert_eq!(["first", "second"].map(status), [401, 401]);
 }
 
 #[test]

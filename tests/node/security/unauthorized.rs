@@ -349,6 +349,9 @@ impl Guarded {
         until_accepted(&mut admin, &FindCoordinatorRequest::default().with_key_type(1).with_key(s("x")), 3);
         targets.producer_id = until_accepted(&mut admin, &init_producer_id(Some("x")), 5).producer_id.0;
         until_accepted(&mut admin, &add_partitions(targets, vec![("t", 0)]), 3);
+        // The broker uses a block of producer ids before it has applied that record, which would look like a change.
+        let metadata = &self.broker.node().unwrap().node().metadata;
+        wait_for("the block of producer ids", || metadata.latest().next_producer_id() > 0);
     }
 
     fn trust_anonymous_as_broker(&self) {

@@ -3,8 +3,8 @@
 use super::ORDER;
 use ottla_broker::boot::{Options, configuration};
 use ottla_broker::seed::{self, Sources};
-use ottla_server::testing::state::seeds::entry::Entry;
-use ottla_server::testing::state::seeds::{Declared, Payload, Record};
+use ottla_seed_files::entry::{Entry, Payload, Record};
+use ottla_server::testing::state::seeds::Declared;
 use std::sync::Arc;
 
 #[derive(Debug)]

@@ -144,6 +144,23 @@ pub(super) enum Bug {
     InSyncForgotten,
     /// A recovery point lies beyond the end of an intact log.
     RecoveryPointAhead,
+
+    /// The leader of a restored partition does not end the transactions that the deletion has left open.
+    InheritedTransactionsOpen,
+    /// A kept log is reported as intact, although a power cut may have shortened it.
+    ShortKeptLogTrusted,
+    /// The transactions that a deletion has left open are committed, whatever their outcome.
+    InheritedTransactionsCommitted,
+    /// The replicas of a restored topic start with empty logs.
+    KeptLogIgnored,
+    /// A new topic adopts the log of a deleted topic with its name.
+    NamesakeAdopted,
+    /// The log of a purged or expired topic stays on the disk.
+    ErasedLogKept,
+    /// The group coordinator deletes the offsets of a topic that is kept.
+    KeptOffsetsDropped,
+    /// An undelete does not wait for the brokers that have the complete logs.
+    PartialUndeleteUnasked,
 }
 
 impl Bug {
@@ -231,6 +248,18 @@ impl Bug {
         (Bug::RecoveryPointAhead, "has lost its end", 1),
     ];
 
+    /// The bugs of the undelete workload, each with a seed that finds it.
+    const OF_UNDELETE: [(Bug, u64); 8] = [
+        (Bug::InheritedTransactionsOpen, 9),
+        (Bug::ShortKeptLogTrusted, 15),
+        (Bug::InheritedTransactionsCommitted, 7),
+        (Bug::KeptLogIgnored, 0),
+        (Bug::NamesakeAdopted, 0),
+        (Bug::ErasedLogKept, 0),
+        (Bug::KeptOffsetsDropped, 2),
+        (Bug::PartialUndeleteUnasked, 5),
+    ];
+
     /// The bugs of a workload, each with the words that its failure must contain, if any, and its seed.
     pub(super) fn of(load: Load) -> Vec<(Bug, &'static str, u64)> {
         let by_any_check = |(bug, seed)| (bug, "", seed);
@@ -239,12 +268,13 @@ impl Bug {
             Load::Transactions => Bug::OF_TRANSACTIONS.map(by_any_check).into(),
             Load::Damage => Bug::OF_DAMAGE.map(by_any_check).into(),
             Load::Healthy => Bug::OF_HEALTHY.into(),
+            Load::Undelete => Bug::OF_UNDELETE.map(by_any_check).into(),
         }
     }
 
     /// The bugs of all lists.
     pub(super) fn all() -> impl Iterator<Item = Bug> {
-        let with_seeds = Bug::PLAIN.into_iter().chain(Bug::OF_TRANSACTIONS).chain(Bug::OF_DAMAGE).map(|(bug, _)| bug);
-        with_seeds.chain(Bug::OF_HEALTHY.map(|(bug, ..)| bug))
+        let with_seeds = Bug::PLAIN.into_iter().chain(Bug::OF_TRANSACTIONS).chain(Bug::OF_DAMAGE);
+        with_seeds.chain(Bug::OF_UNDELETE).map(|(bug, _)| bug).chain(Bug::OF_HEALTHY.map(|(bug, ..)| bug))
     }
 }

@@ -125,7 +125,8 @@ impl World {
                 return Ok(());
             };
             let producer = &mut self.producers[n];
-            if std::mem::replace(&mut producer.key, key) != key {
+            let before = std::mem::replace(&mut producer.key, key);
+            if self.truth.lineage(key).all(|it| it != before) {
                 // The topic was recreated, so the batches for the old one are dropped.
                 producer.epoch += 1;
                 producer.next_seq = 0;
@@ -261,12 +262,16 @@ impl World {
 
     /// Sends an admin request to the controller through a random running broker.
     pub(super) fn administrate(&mut self, what: &'static str, request: Request) {
+        self.ask_through_broker(Wish::Administer(what), request);
+    }
+
+    pub(super) fn ask_through_broker(&mut self, wish: Wish, request: Request) {
         let first = self.any();
         let ids = (first..=self.machines.len() as i32).chain(1..first);
         let is_serving = |machine: &Machine| machine.is_broker && machine.process.as_ref().is_some_and(|p| p.serves());
         let mut serving = ids.filter(|id| is_serving(&self.machines[*id as usize - 1]));
         if let Some(id) = serving.next() {
-            let ask = Ask { wish: Wish::Administer(what), request, until: self.now + 1_000 };
+            let ask = Ask { wish, request, until: self.now + 1_000 };
             self.due(id, 0, 3, Task::Ask(Box::new(ask)));
         }
     }
@@ -275,7 +280,8 @@ impl World {
         if self.is_quorum_lost {
             return Ok(());
         }
-        if self.truth.partitions.len() < self.topics().count() {
+        let may_create = self.load != Load::Undelete || self.producers.is_empty() || self.administer_deletions();
+        if may_create && self.truth.partitions.len() < self.topics().count() {
             let topics = self.topics().map(|topic| {
                 let mut asked = CreatableTopic::new(topic.name, 1, topic.replicas);
                 let unclean = topic.may_be_unclean.to_string();
@@ -300,6 +306,7 @@ impl World {
             1 if !self.is_calm => self.reassign(),
             3 | 4 if !self.is_calm && self.load == Load::Damage => self.reassign(),
             2 if !self.is_calm => self.delete_records()?,
+            3 | 4 if !self.is_calm && self.load == Load::Undelete => self.delete_records()?,
             _ => {}
         }
         Ok(())

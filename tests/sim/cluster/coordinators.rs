@@ -2,7 +2,7 @@
 //! while its topics are deleted and recreated.
 //!
 //! The next coordinator returns the acknowledged offset or a later one. An offset belongs to a topic id, not to the
-//! topic's name.
+//! topic's name. A restored topic has the offset of the deleted one.
 
 use super::bugs::Bug;
 use super::clients::leader_of;
@@ -10,13 +10,14 @@ use super::machine::Process;
 use super::network::{Call, Key, Message};
 use super::shards::{Coordinator, Kind};
 use super::world::{CLIENTS, Event, World};
-use super::{Run, TOPICS, Topic, ensure};
+use super::{Load, Run, TOPICS, Topic, ensure};
 use ottla_base::ids::{Uuid, ZERO_UUID};
 use ottla_coordinator::group::api::*;
 use ottla_coordinator::group::{GroupConfig, GroupCoordinator};
 use ottla_coordinator::runtime::{RequestToken, StateMachine};
-use ottla_metadata::Changes;
+use ottla_metadata::{Changes, MetadataImage};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// Where groups keep their offsets.
 pub(super) const OFFSETS: Topic =
@@ -155,8 +156,9 @@ impl World {
             return Ok(());
         }
         let nothing = Committed { history: log.history, ..Committed::default() };
-        let known = self.group.topics.get(&topic_id).unwrap_or(&nothing);
-        let is_open = returned.is_some_and(|offset| known.open.contains(&offset));
+        let lineage = Vec::from_iter(self.truth.lineage((topic_id, 0)).filter_map(|it| self.group.topics.get(&it.0)));
+        let known = lineage.iter().copied().find(|it| it.acked.is_some()).unwrap_or(&nothing);
+        let is_open = returned.is_some_and(|offset| lineage.iter().any(|it| it.open.contains(&offset)));
         ensure!(
             returned == known.acked || is_open || known.history != log.history,
             "{id} returns offset {returned:?}, the group has committed {known:?}"
@@ -181,17 +183,26 @@ impl World {
     // ---- the offsets partition ----
 
     /// This broker becomes the leader of the offsets topic, and loads the committed offsets.
-    pub(super) fn load_groups(&mut self, id: i32, key: Key) -> Run {
+    pub(super) fn load_groups(&mut self, id: i32, key: Key, image: &MetadataImage) -> Run {
         self.unload_coordinator(id, key)?;
         self.process(id)?.deleted.clear();
-        self.load_shard(id, key, GroupCoordinator::new(GroupConfig::default()))?;
+        let mut coordinator = GroupCoordinator::new(GroupConfig::default());
+        if self.groups_know_notes() {
+            coordinator.on_metadata(&Arc::new(image.clone()));
+        }
+        self.load_shard(id, key, coordinator)?;
         self.coordinator_advances(id, key)
     }
 
     /// Applies new metadata. Offsets of deleted topics are removed. Those of topics that are merely missing are kept,
     /// like their records.
     pub(super) fn coordinator_learns(&mut self, id: i32, changes: &Changes) -> Run {
+        let has_notes = self.groups_know_notes();
         let process = self.process(id)?;
+        if let Some(coordinator) = process.groups.as_mut().filter(|_| has_notes) {
+            coordinator.shard.state_mut().on_metadata(&process.image);
+        }
+        process.has_new_notes |= changes.has_deletions();
         if let Some(coordinator) = &mut process.transactions {
             coordinator.shard.state_mut().on_metadata(&process.image);
         }
@@ -200,10 +211,16 @@ impl World {
         self.forget_offsets(id)
     }
 
+    fn groups_know_notes(&self) -> bool {
+        self.load == Load::Undelete && self.bug != Some(Bug::KeptOffsetsDropped)
+    }
+
     fn forget_offsets(&mut self, id: i32) -> Run {
-        if self.process(id)?.deleted.is_empty() || self.coordinator::<GroupCoordinator>(id).is_none() {
+        let process = self.process(id)?;
+        if process.deleted.is_empty() && !process.has_new_notes || self.coordinator::<GroupCoordinator>(id).is_none() {
             return Ok(());
         }
+        self.process(id)?.has_new_notes = false;
         let (token, gone) = (self.group.next_token(), std::mem::take(&mut self.process(id)?.deleted));
         self.with_shard::<GroupCoordinator>(id, |shard, now| {
             shard.handle(token, GroupRequest::TopicsDeleted(gone), now)

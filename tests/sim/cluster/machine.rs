@@ -6,6 +6,7 @@ use super::network::{Ask, Key, Wish};
 use super::quorum::CLUSTER;
 use super::replication::{Fetcher, Parked, Replica};
 use super::shards::Coordinator;
+use super::undelete::Kept;
 use super::world::{Event, Task, World};
 use super::{LAG_MS, Run, SESSION_MS, Stop, ensure};
 use crate::node::{Rest, close_logs};
@@ -28,6 +29,7 @@ use ottla_replication::partition::{IsrProposal, Peers};
 use ottla_storage::log::{FlushRequest, StorageError, TailCache};
 use ottla_storage::log_dirs::state::LogDir;
 use ottla_storage::log_dirs::{LogDirs, scan_log_dir};
+use ottla_storage::log_manager::kept::KeptLog;
 use ottla_storage::log_manager::{Checkpoint, FailedLog, KnownLog, LogManager, RecreatedLogs, previous_broker_epoch};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -126,6 +128,8 @@ pub(super) struct Process {
     pub is_publishing: bool,
     /// Logs that were found and that no topic has claimed yet.
     pub found: BTreeMap<(String, i32), KnownLog>,
+    /// The logs of deleted topics.
+    pub kept: BTreeMap<Key, Kept>,
     pub logs: LogManager,
     pub directories: LogDirs,
     /// Logs that could not be opened.
@@ -142,6 +146,8 @@ pub(super) struct Process {
     pub groups: Option<Coordinator<GroupCoordinator>>,
     /// Deleted topics whose offsets the group coordinator must remove once it has loaded.
     pub deleted: Vec<DeletedTopic>,
+    /// Whether the group coordinator has yet to follow a change of the deletion notes.
+    pub has_new_notes: bool,
     pub transactions: Option<Coordinator<TransactionCoordinator>>,
     pub peers: Arc<Peers>,
     pub cache: Arc<TailCache>,
@@ -169,6 +175,7 @@ impl Process {
         let offline = self.directories.iter().enumerate().filter(|(_, dir)| dir.is_offline()).map(|(at, _)| at);
         let name = |index: i32, failed: &FailedLog| (failed.topic.to_string(), index);
         let unserved = self.failed.iter().map(|((_, index), failed)| (name(*index, failed), failed.known));
+        let unserved = unserved.chain(self.found.clone());
         Rest { offline: offline.collect(), unserved: unserved.collect(), directories: self.directories.iter().count() }
     }
 
@@ -283,6 +290,7 @@ impl World {
         let core = if is_voter { Some(self.open_controller(id, now, &mut rng)?) } else { None };
         let following = if is_voter { None } else { Some(self.open_observer(id, now)?) };
         let is_broker = self.machine(id).is_broker;
+        let kept = |(topic_id, index, directory, path)| Kept::closed(KeptLog { topic_id, index, directory, path });
         let process = Process {
             core,
             is_driven: false,
@@ -302,6 +310,7 @@ impl World {
             committed: None,
             is_publishing: false,
             found: found.logs,
+            kept: found.kept.into_iter().map(kept).collect(),
             logs,
             directories: LogDirs::new([(LOG_DIR.into(), Some(self.machine(id).directory_id))]),
             failed: BTreeMap::new(),
@@ -312,6 +321,7 @@ impl World {
             replicas: BTreeMap::new(),
             groups: None,
             deleted: Vec::new(),
+            has_new_notes: false,
             transactions: None,
             peers: Arc::new(Peers::new(LAG_MS)),
             cache: Arc::new(TailCache::new(cache)),
@@ -487,6 +497,7 @@ impl World {
             }
             _ => {}
         }
+        self.review_kept_logs(id)?;
         self.scrub(id)?;
         self.clean(id)
     }

@@ -4,8 +4,8 @@
 //! In reading order: [`world`] (the event loop), [`network`] (messages and their loss), [`machine`] (how a process
 //! starts and ends), [`quorum`] (controllers, and asking them), [`replicas`] (metadata becomes roles), [`replication`]
 //! (leaders and followers), [`clients`], [`shards`], [`coordinators`], [`faults`], [`troubles`], [`disks`], [`stalls`],
-//! [`late_fetch`], [`truth`] (invariants), [`bugs`], [`excused`]. [`transactions`], [`cleaners`], [`damage`] and
-//! [`healthy`] run in seeds of their own.
+//! [`late_fetch`], [`truth`] (invariants), [`bugs`], [`excused`]. [`transactions`], [`cleaners`], [`damage`],
+//! [`healthy`] and [`undelete`] run in seeds of their own.
 //!
 //! These invariants are checked after every event:
 //! - records below a leader's high watermark are at the same offsets, byte for byte, on every later clean leader and on
@@ -43,6 +43,7 @@ mod stalls;
 mod transactions;
 mod troubles;
 mod truth;
+mod undelete;
 mod world;
 
 use super::{Run, Stop, ensure, kept};
@@ -72,6 +73,7 @@ enum Load {
     Transactions,
     Damage,
     Healthy,
+    Undelete,
 }
 
 impl Load {
@@ -81,7 +83,7 @@ impl Load {
             Load::Plain => 7,
             Load::Transactions => 6,
             Load::Damage => 2,
-            Load::Healthy => 4,
+            Load::Healthy | Load::Undelete => 4,
         }
     }
 
@@ -92,6 +94,7 @@ impl Load {
             Load::Transactions => include_str!("transactions/seeds"),
             Load::Damage => include_str!("damage/seeds"),
             Load::Healthy => include_str!("healthy/seeds"),
+            Load::Undelete => include_str!("undelete/seeds"),
         })
     }
 
@@ -238,6 +241,7 @@ fn explore(load: Load, expected: &[&str]) {
         seen.retain(|what, _| load == Load::Transactions || !transactions::EVERYTHING.contains(what));
         seen.retain(|what, _| load == Load::Damage || !damage::EVERYTHING.contains(what));
         seen.retain(|what, _| load == Load::Healthy || !healthy::EVERYTHING.contains(what));
+        seen.retain(|what, _| load == Load::Undelete || !undelete::EVERYTHING.contains(what));
         Ok(seen)
     };
     // The excused runs are counted even if other seeds fail.
@@ -269,8 +273,13 @@ fn a_healthy_cluster_needs_no_repair_and_raises_no_alarm() {
 }
 
 #[test]
+fn an_undeleted_topic_has_every_acknowledged_record_and_an_erased_one_never_returns() {
+    explore(Load::Undelete, undelete::EVERYTHING);
+}
+
+#[test]
 fn the_same_seed_gives_the_same_trace() {
-    for load in [Load::Plain, Load::Transactions] {
+    for load in [Load::Plain, Load::Transactions, Load::Undelete] {
         let traces = || [1, 2].map(|seed| run(load, seed, None).unwrap().trace());
         let first = traces();
         assert_eq!(first, traces(), "{load:?}");
@@ -300,6 +309,12 @@ fn planted_bugs_of_damage_are_found() {
 #[ignore = "takes minutes in an unoptimised build: scripts/sim --healthy --bugs"]
 fn planted_bugs_of_healthy_clusters_are_found() {
     check_planted_bugs(Load::Healthy);
+}
+
+#[test]
+#[ignore = "takes minutes once a change has moved the seeds: scripts/sim --undelete --bugs"]
+fn planted_bugs_of_undelete_are_found() {
+    check_planted_bugs(Load::Undelete);
 }
 
 fn check_planted_bugs(load: Load) {

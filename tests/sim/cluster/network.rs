@@ -14,10 +14,12 @@ use ottla_controller::raft::checkpoint::SnapshotId;
 use ottla_controller::raft::following::FetchedMetadata;
 use ottla_controller::raft::served_log::ObserverFetch;
 use ottla_coordinator::transaction::api::TransactionResponse;
+use ottla_metadata::requests::undelete::KeptLogs;
 use ottla_metadata::requests::{Request, Response};
 use ottla_replication::partition::{Acks, FetchPosition, Fetched, IsrProposal};
 use ottla_storage::log::{AppendInfo, DeletedPrefix};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// A partition by its topic's id.
 pub(super) type Key = (Uuid, i32);
@@ -83,6 +85,8 @@ pub(super) enum Call {
     Group(&'static str, Option<i64>),
     /// Any request of the transaction protocol.
     Transact(transactions::Request),
+    /// Asks for the reports of a deleted topic's logs.
+    KeptLogs(Uuid),
 }
 
 /// A follower's Fetch.
@@ -127,6 +131,8 @@ pub(super) enum Reply {
     Transacted(TransactionResponse),
     /// A group's committed offset.
     Offset(i64),
+    /// A broker's reports of a deleted topic's logs.
+    KeptLogs(KeptLogs),
 }
 
 /// A caller that waits for a response.
@@ -152,6 +158,8 @@ pub(super) enum Purpose {
     Produce { producer: usize, payload: u64, connection: u64 },
     /// A producer, leader or coordinator has sent a request of the transaction protocol.
     Transact(Box<Asker>),
+    /// The administrator asks this broker for its kept logs.
+    KeptLogs(i32),
 }
 
 /// A request to the active controller (`ControllerHandle`), retried until it gets a response or times out.
@@ -175,6 +183,10 @@ pub(super) enum Wish {
     Fence,
     /// An admin request, with the event to count if it succeeds.
     Administer(&'static str),
+    /// Restores the deleted topic with this id.
+    Undelete(Uuid),
+    /// Stores the outcome of this transactional id's transaction in deletion notes.
+    Outcomes(Arc<str>),
 }
 
 impl World {
@@ -252,6 +264,7 @@ impl World {
                 Call::LogRange(key, epoch) => self.return_range(to, from, token, key, epoch),
                 Call::Produce(key, batch, acks) => self.take_batch(to, token, key, &batch, acks),
                 Call::Group(topic, offset) => self.coordinate(to, topic, offset),
+                Call::KeptLogs(topic_id) => self.report_kept(to, token, topic_id),
                 Call::Transact(request) => self.serve_transaction(to, Asked { from, token, request }),
             },
         }

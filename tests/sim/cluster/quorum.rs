@@ -106,6 +106,8 @@ impl World {
 
     pub(super) fn open_controller(&mut self, id: i32, now: Now, rng: &mut Rng) -> Run<ControllerCore> {
         let machine = &self.machines[id as usize - 1];
+        let mut configs = SCHEMA.clone();
+        configs.deleted_topics.retention_ms = self.undelete.retention_ms;
         let params = CoreParams {
             storage: Arc::new(machine.disk.clone()),
             log_dir: LOG_DIR.into(),
@@ -119,7 +121,7 @@ impl World {
                 default_replication_factor: 3,
                 broker_session_timeout_ms: SESSION_MS,
                 voter_ids: vec![1, 2, 3],
-                configs: SCHEMA.clone(),
+                configs,
             },
             log: MetadataLogConfig::default(),
             // The limits are small, so that lagging voters need a snapshot.
@@ -371,6 +373,8 @@ impl World {
             Wish::Directories(unreported, recreated) => {
                 self.on_directories_reported(id, unreported, &recreated, result)
             }
+            Wish::Undelete(topic_id) => self.on_undelete_response(topic_id, result),
+            Wish::Outcomes(name) => self.outcomes_noted(id, name, result.is_ok()),
             Wish::Fence => Ok(()),
             Wish::Administer(what) => self.administered(what, result),
         }

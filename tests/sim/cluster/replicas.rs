@@ -19,6 +19,7 @@ use ottla_replication::partition::{Leadership, Partition};
 use ottla_storage::log::{LogConfig, OpenParams, StorageError};
 use ottla_storage::log_dirs::checkpoints::write_clean_shutdown;
 use ottla_storage::log_dirs::names::{DirKind, log_dir_name, suffixed_dir_name};
+use ottla_storage::log_manager::kept::expiry_of;
 use ottla_storage::log_manager::{Checkpoint, FailedLog, KnownLog, put_away};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -34,11 +35,11 @@ pub(super) fn min_isr(image: &MetadataImage, topic: &str) -> usize {
 
 impl World {
     /// Returns a topic's log configuration. Segments are small, so that each log has several.
-    fn log_config(&self, topic: &str) -> LogConfig {
+    pub(super) fn log_config(&self, topic: &str) -> LogConfig {
         LogConfig {
             segment_bytes: match self.load {
                 Load::Plain => 3_000,
-                Load::Transactions => 900,
+                Load::Transactions | Load::Undelete => 900,
                 Load::Damage | Load::Healthy => 600,
             },
             compact: self.is_compacted(topic),
@@ -92,6 +93,7 @@ impl World {
         if is_first {
             let errors = self.process(id)?.logs.enter(&disk);
             self.all_rejected(id, errors)?;
+            self.keep_found(id, &image)?;
         }
         self.apply(id, &image, &changes)?;
         if is_first && bug == Some(Bug::CleanShutdownKept) {
@@ -112,7 +114,8 @@ impl World {
     fn apply(&mut self, id: i32, image: &Arc<MetadataImage>, changes: &Changes) -> Run {
         let local = changes.local_changes(id, image);
         if !changes.configs.is_empty() {
-            let replicas = self.process(id)?.replicas.iter();
+            // A deleted topic has lost its settings. The default `min.insync.replicas` would commit its leader's tail.
+            let replicas = self.process(id)?.replicas.iter().filter(|(key, _)| image.deletion(key.0).is_none());
             let replicas: Vec<(Key, usize)> = replicas.map(|(key, r)| (*key, min_isr(image, &r.name.0))).collect();
             for (key, min_isr) in replicas {
                 self.with(id, key, |partition, now| Ok((partition.set_min_insync_replicas(min_isr, now), ())))?;
@@ -123,7 +126,8 @@ impl World {
             self.process(id)?.peers.set_active(active.map(|broker| (broker.id, broker.epoch)).collect());
         }
         for (topic, name, index) in &local.deletes {
-            self.remove_replica(id, (*topic, *index), (name.to_string(), *index), local.fate_of_deletes())?;
+            let kind = if image.deletion(*topic).is_some() { DirKind::Delete } else { local.fate_of_deletes() };
+            self.remove_replica(id, (*topic, *index), (name.to_string(), *index), kind, image)?;
         }
         self.take_roles(id, &local, image)
     }
@@ -146,10 +150,11 @@ impl World {
                 Ok((partition.lead(&leadership, now)?, ()))
             })?;
             self.check_leader(id, key)?;
+            self.take_inheritance(id, key, image)?;
             if local.elected_leaders.contains(&key) {
                 match &*change.topic {
                     STATE => self.load_transactions(id, key, leadership.epoch, image)?,
-                    name if name == OFFSETS.name => self.load_groups(id, key)?,
+                    name if name == OFFSETS.name => self.load_groups(id, key, image)?,
                     _ => {}
                 }
             }
@@ -183,6 +188,7 @@ impl World {
             }
             return Ok(true);
         }
+        self.adopt_kept(id, change, image)?;
         let now = self.clock(id);
         let mut rng = self.rng.fork();
         let (disk, directory) = (self.machine(id).disk.clone(), self.machine(id).directory_id);
@@ -244,6 +250,7 @@ impl World {
         };
         log.set_config(config);
         self.check_opened_intact(id, key, &known, &log)?;
+        self.check_adopted(id, key, &known, &log)?;
         self.note_recovered(id, key, log.log_end_offset(), high_watermark);
         if bug == Some(Bug::CorruptCommitTruncated) {
             log.set_high_watermark(high_watermark);
@@ -289,9 +296,12 @@ impl World {
         Ok(())
     }
 
-    fn remove_replica(&mut self, id: i32, key: Key, name: (String, i32), kind: DirKind) -> Run {
+    fn remove_replica(&mut self, id: i32, key: Key, name: (String, i32), kind: DirKind, image: &MetadataImage) -> Run {
         let away = suffixed_dir_name(&name.0, name.1, kind, &mut self.rng);
-        self.machine(id).histories.remove(&key);
+        let kept_until = expiry_of(image, key, id);
+        if kept_until.is_none() {
+            self.machine(id).histories.remove(&key);
+        }
         self.note_removed(key);
         self.unload_coordinator(id, key)?;
         let disk = self.machine(id).disk.clone();
@@ -303,6 +313,10 @@ impl World {
         let Some(mut replica) = self.process(id)?.replicas.remove(&key) else { return Ok(()) };
         self.process(id)?.flushes.retain(|(of, _)| *of != key);
         let done = replica.partition.go_offline();
+        if let Some(expires_ms) = kept_until {
+            self.keep_open(id, key, replica, expires_ms)?;
+            return self.respond_to_producers(id, key, done);
+        }
         replica.partition.log_mut().remove_replica(key.0, &away)?;
         let (path, directory) = (replica.partition.log().dir(), replica.directory);
         drop(replica);
@@ -333,7 +347,7 @@ impl World {
     }
 
     /// Renames a log that is not open, if it is there.
-    fn put_away(&mut self, id: i32, name: &(String, i32), directory: usize, kind: DirKind) -> Run {
+    pub(super) fn put_away(&mut self, id: i32, name: &(String, i32), directory: usize, kind: DirKind) -> Run {
         let (disk, dir) = (self.machine(id).disk.clone(), Path::new(LOG_DIRS[directory]));
         if !disk.exists(&dir.join(log_dir_name(&name.0, name.1))) {
             return Ok(());

@@ -10,6 +10,7 @@
 //! was merely killed must have every record.
 
 mod checks;
+mod deleted;
 
 use super::machine::{LOG_DIR, Machine};
 use super::network::Key;
@@ -46,6 +47,7 @@ pub(super) struct Truth {
     /// The last leader epoch and the end of each replica's log, when it last changed.
     pub log_ends: BTreeMap<(i32, Key), (Option<i32>, i64)>,
     pub partitions: BTreeMap<Key, Committed>,
+    deleted: deleted::Deleted,
 }
 
 /// The committed state of one partition.
@@ -455,10 +457,13 @@ impl World {
         }
         for (id, topic) in &changes.topics_deleted {
             for (index, partition) in topic.partitions.iter() {
-                self.truth.partitions.remove(&(*id, *index));
+                if let Some(committed) = self.truth.partitions.remove(&(*id, *index)) {
+                    self.note_deleted((*id, *index), committed, image);
+                }
                 self.truth.let_go.extend(partition.replicas.iter().map(|replica| (*replica, (*id, *index))));
             }
         }
+        self.check_erasures(image)?;
         let now = self.now;
         for key in changes.partitions.keys() {
             let (Some(topic), Some(after)) = (image.topic_by_id(key.0), image.partition(key.0, key.1)) else {
@@ -473,7 +478,7 @@ impl World {
             let log_of = |id: &i32| Some((*id, self.last_of(*id, *key).or_else(|| closed(*id))?));
             let logs = after.replicas.iter().filter_map(log_of).collect();
             let Some(known) = self.truth.partitions.get_mut(key) else {
-                let new = Committed::new(topic.name.to_string(), self.is_compacted(&topic.name), after.clone(), now);
+                let new = self.new_model(*key, &topic.name, after, image);
                 self.truth.partitions.insert(*key, new);
                 continue;
             };

@@ -11,6 +11,7 @@ use super::network::{Call, Envelope, Message, Purpose, Reply, Waiting};
 use super::stalls::Stalls;
 use super::transactions::{self, Act, Transactions};
 use super::truth::Truth;
+use super::undelete::Undelete;
 use super::{Load, Run, Stop, TOPICS, Topic, ensure};
 use ottla_base::clock::Now;
 use ottla_base::rng::Rng;
@@ -111,6 +112,8 @@ pub(super) enum Task {
     Examine(super::network::Key, ReadError),
     /// A failed log is taken offline.
     GiveUp(super::network::Key),
+    /// Kept logs yield, because disk space is low.
+    Yield,
     /// The process completes a clean shutdown.
     Close,
 }
@@ -135,7 +138,9 @@ pub(super) struct World {
     pub is_dynamic: bool,
     /// Whether the first three machines are dedicated controllers.
     pub has_dedicated_controllers: bool,
-    /// Whether the run has a consumer group and additional faults (see `troubles`).
+    /// Whether a consumer group commits offsets outside transactions.
+    pub has_group: bool,
+    /// Whether the run has additional faults (see `troubles`).
     pub has_extra_faults: bool,
     /// Whether disk space and file descriptors run out temporarily (see `disks`).
     pub has_shortages: bool,
@@ -164,6 +169,7 @@ pub(super) struct World {
     pub txn: Transactions,
     pub damage: Damage,
     pub health: Health,
+    pub undelete: Undelete,
     /// Copies of each broker's disk of any age, in runs with corruption.
     pub backups: BTreeMap<i32, Vec<SimStorage>>,
     pub stalls: Stalls,
@@ -186,20 +192,22 @@ impl World {
             _ => count,
         };
         let has_random_faults = matches!(load, Load::Plain | Load::Transactions);
+        let has_extra_faults = load == Load::Plain && seed % 5 == 1;
         let mut world = World {
             has_dedicated_controllers,
             load,
             has_transactions: match load {
                 Load::Plain => false,
                 Load::Transactions => true,
-                Load::Damage => seed % 2 == 1,
+                Load::Damage | Load::Undelete => seed % 2 == 1,
                 Load::Healthy => seed % 4 == 3,
             },
             delete_retention_ms: match load {
                 Load::Healthy if !seed.is_multiple_of(3) => healthy::SHORT_RETENTION_MS,
                 _ => DELETE_RETENTION_MS,
             },
-            has_extra_faults: load == Load::Plain && seed % 5 == 1,
+            has_group: has_extra_faults || load == Load::Undelete && seed.is_multiple_of(2),
+            has_extra_faults,
             has_shortages: has_random_faults && seed % 10 == 5,
             has_late_fetch: load == Load::Plain && seed % 10 == 2,
             first_level: (load == Load::Plain && seed % 10 == 1)
@@ -223,6 +231,7 @@ impl World {
             txn: Transactions::default(),
             damage: Damage::default(),
             health: Health::of(seed),
+            undelete: Undelete::of(load, seed),
             backups: BTreeMap::new(),
             stalls: Stalls::of(seed),
             seen: BTreeMap::new(),
@@ -236,11 +245,13 @@ impl World {
         }
         world.after(200, 100, Event::Administer);
         world.after(800, 100, Event::Consume);
-        if has_random_faults {
+        if has_random_faults || load == Load::Undelete {
             world.after(1_200, 400, Event::Fault);
         }
-        if world.has_extra_faults {
+        if world.has_group {
             world.after(800, 100, Event::UseGroup);
+        }
+        if world.has_extra_faults {
             world.after(1_200, 400, Event::Trouble);
         }
         if world.has_shortages {
@@ -320,7 +331,7 @@ impl World {
 
     /// Returns all topics that the run creates.
     pub(super) fn topics(&self) -> impl Iterator<Item = &'static Topic> + use<> {
-        self.topics_of_load().iter().chain(self.has_extra_faults.then_some(&OFFSETS))
+        self.topics_of_load().iter().chain(self.has_group.then_some(&OFFSETS))
     }
 
     /// Returns the workload's topics, which clients read and administrators reassign.
@@ -393,6 +404,10 @@ impl World {
         match waiting.purpose {
             Purpose::Ask(ask) => self.on_controller_response(waiting.from, *ask, reply),
             Purpose::Transact(asker) => self.on_transaction_response(waiting.from, token, *asker, reply),
+            Purpose::KeptLogs(id) => {
+                self.on_kept_logs(id, reply);
+                Ok(())
+            }
             Purpose::Observe => self.observed(waiting.from, reply),
             Purpose::Fetch(leader) => self.fetched(waiting.from, leader, token, reply),
             Purpose::LogRange(leader, key, asked) => self.on_range_response(waiting.from, leader, key, &asked, reply),
@@ -524,6 +539,7 @@ impl World {
             Task::Probe => self.probe(id),
             Task::GiveUp(key) => self.give_up(id, key),
             Task::Examine(key, error) => self.examine(id, key, &error),
+            Task::Yield => self.yield_kept_logs(id),
             Task::Close => self.close(id),
         }
     }
@@ -534,6 +550,7 @@ impl World {
             Load::Plain => self.try_to_run(),
             Load::Transactions => self.run_transactions(),
             Load::Healthy => self.run_healthy(),
+            Load::Undelete => self.run_undelete(),
             Load::Damage => match self.run_damage() {
                 Err(stop) if self.damage.has_hit_known_limit => {
                     self.note(0, || format!("is excused: {stop:?}"));

@@ -10,6 +10,8 @@ orders of 12 fields in JSON and Avro. They also give the records' megabytes per 
 
 On two cores shared with Kafka 4.4.0, a release build copies 1 GB at 235 MB/s in 62 MiB. That is 1.38 times the rate of
 Kafka's tool, or 0.86 times its fetching alone. 18 MiB in 600 partitions take about 20 consecutive round trips.
+With `--mask` and its search, a CPU second copies 35 MB of text, 22 MB of JSON or 17 MB of Avro. With `--mask-all` it
+copies 86, 17 and 12 MB, and without masks 356, 201 and 148 MB.
 """
 
 import itertools
@@ -210,8 +212,12 @@ def consume(source: str, count: int) -> tuple[float, float]:
 def copy(source: str, directory: Path) -> tuple[float, float]:
     """Returns the seconds that a copy took, and its peak memory in MiB."""
     shutil.rmtree(directory, ignore_errors=True)
-    command = [str(nodes.ottla_binary()), "copy", *source.split(), "--to", str(directory)]
-    log, peak, begin = directory.with_suffix(".log"), 0.0, time.monotonic()
+    return timed(f"copy {source} --to {directory}", directory.with_suffix(".log"))
+
+
+def timed(line: str, log: Path) -> tuple[float, float]:
+    """Returns the seconds that a command of `ottla` took, and its peak memory in MiB."""
+    command, peak, begin = [str(nodes.ottla_binary()), *line.split()], 0.0, time.monotonic()
     with log.open("wb") as output, subprocess.Popen(command, env={}, stdout=output, stderr=output) as process:
 
         def has_exited() -> bool:
@@ -221,7 +227,7 @@ def copy(source: str, directory: Path) -> tuple[float, float]:
             return process.poll() is not None
 
         try:
-            TIMEOUT.until("the end of the copy", has_exited)
+            TIMEOUT.until("the end of the command", has_exited)
         finally:
             process.kill()
     assert process.returncode == 0, log.read_text()

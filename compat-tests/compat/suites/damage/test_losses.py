@@ -127,6 +127,8 @@ def give_up(stage: DamagedCluster, topic: str, offsets: range) -> None:
     declined = run_as_logged(line, "no")
     assert (declined.returncode, named in declined.stdout) == (3, True), declined
     wait_until_resolved(lambda: (accepted := run_as_logged(line, "yes")).returncode and accepted)
+    audited = f'"User:ANONYMOUS" at .* gave up offsets .* of topic "{topic}"'
+    wait_until_resolved(lambda: not any(node.lines(audited) for node in stage.brokers) and "no line in the audit log")
 
 
 def run_as_logged(line: str, typed: str = "") -> subprocess.CompletedProcess[str]:

@@ -253,7 +253,9 @@ class DiagnosedBroker:
         """Checks that the cause is logged once despite the client's retries, and that no other line repeats."""
 
         def lines() -> list[str]:
-            return self.node.log().splitlines()[self.startup_lines :]
+            written = self.node.log().splitlines()[self.startup_lines :]
+            # The audit log has the changes that have set the scene.
+            return [line for line in written if not line.endswith("(kafka.audit.logger)")]
 
         def with_cause() -> list[str]:
             return [line for line in lines() if re.search(cause, line)]

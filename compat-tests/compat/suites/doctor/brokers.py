@@ -2,6 +2,7 @@
 
 import json
 import shlex
+import shutil
 import socket
 import subprocess
 import time
@@ -155,3 +156,27 @@ def connections_outlast_an_interval_above_the_idle_timeout(_: Case) -> None:
         with user.open_transaction("payments", "checkout"):
             DEADLINE.until("a record", lambda: user.tool("kafka-get-offsets --topic payments") != "payments:0:10\n")
         same(user.doctor("--interval 10 --timeout 30").gaps(), "")
+
+
+def a_controller_on_a_new_disk_has_lost_its_vote(_: Case) -> None:
+    with Cluster([OTTLA] * 3, [], SMALL, static_quorum=False) as cluster:
+        user, replaced = User(cluster.bootstrap), cluster.node(3)
+        user.expect(0, [])
+        replaced.stop()
+        shutil.rmtree(replaced.data)
+        replaced.format = ["--no-initial-controllers"]
+        cluster.start(replaced)
+        follow(user.expect(3, ["lost-voter"]).finding("lost-voter"))
+        assert "Node 3 is a controller" in user.expect(0, ["not-a-voter"]).finding("not-a-voter")["evidence"]
+
+
+def a_frequent_key_makes_a_hot_partition_and_records_without_keys_do_not(_: Case) -> None:
+    with single(OTTLA, {}) as cluster:
+        user, value = User(cluster.bootstrap), "v" * 1000
+        for topic in ("keyed", "sticky"):
+            user.tool(f"kafka-topics --create --topic {topic} --partitions 6")
+        user.tool("kafka-console-producer --topic sticky", f"{value}\n" * 3000)
+        keyed = "".join(f"{'frequent' if number % 4 else number}\t{value}\n" for number in range(3000))
+        user.tool("kafka-console-producer --topic keyed --reader-property parse.key=true", keyed)
+        result = user.expect(0, ["hot-partition"])
+        same(([it["subject"]["topics"] for it in result.report["findings"]], result.gaps()), ([["keyed"]], ""))

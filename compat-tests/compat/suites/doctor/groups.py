@@ -29,6 +29,8 @@ def check_groups_and_transactions(kind: str) -> None:
         found = [(it["subject"]["groups"], it["subject"]["transactional_ids"]) for it in result.report["findings"]]
         same(found, [(["stuck"], []), (["waiting"], ["checkout"]), (["crowded"], [])])
         assert "jobs-0 at offset 4, with a lag of 6" in result.finding("stuck-group")["evidence"], result
+        age = "The oldest unread record has waited" if kind == OTTLA else "By its timestamp, the oldest unread record"
+        assert age in result.finding("stuck-group")["evidence"], result
         follow(result.finding("open-transaction"))
         ended = DEADLINE.eventually(lambda: "open-transaction" not in user.doctor().outcome()[1])
         assert ended, "the advised command has not ended the transaction"

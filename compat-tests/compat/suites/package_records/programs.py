@@ -37,7 +37,7 @@ def node() -> Program:
     run: Command = ["node", "--test-reporter=tap"]
     # One more test of the calls skips itself on purpose.
     return Program(
-        [*run, TESTS / "node" / "checkout.test.js"], [*run, TESTS / "node" / "calls.test.js"], r"# pass {}\n", 14
+        [*run, TESTS / "node" / "checkout.test.js"], [*run, TESTS / "node" / "calls.test.js"], r"# pass {}\n", 16
     )
 
 
@@ -53,7 +53,7 @@ def java() -> Program:
     jvm: Command = ["java", *cache.SHORT_LIVED_JVM, "-cp", f"{classes}{os.pathsep}{jars}"]
     run = [*jvm, "org.junit.platform.console.ConsoleLauncher", "execute", "--disable-banner", "--disable-ansi-colors"]
     calls = [*run, "-c", "CallsTest", "-c", "EmbeddedTest"]
-    return Program([*run, "-c", "CheckoutTest"], calls, r" {} tests successful", 18)
+    return Program([*run, "-c", "CheckoutTest"], calls, r" {} tests successful", 19)
 
 
 def go() -> Program:
@@ -63,7 +63,7 @@ def go() -> Program:
         )
 
     run: Command = [cache.ensure("package-records-go", sources_of("go", "*.go"), build) / "tests", "-test.v"]
-    return Program([*run, "-test.run=Checkout"], [*run, "-test.run=Calls"], r"(?s)(\n--- PASS.*?){{{}}}", 12)
+    return Program([*run, "-test.run=Checkout"], [*run, "-test.run=Calls"], r"(?s)(\n--- PASS.*?){{{}}}", 14)
 
 
 def rust() -> Program:
@@ -77,7 +77,7 @@ def rust() -> Program:
 
     sources = [*sources_of("rust", "*.rs"), *sources_of("rust", "Cargo.*")]
     run: Command = [cache.ensure("package-records-rust", sources, build) / "tests", "--nocapture"]
-    return Program([*run, "checkout"], [*run, "calls::"], r"ok\. {} passed", 12)
+    return Program([*run, "checkout"], [*run, "calls::"], r"ok\. {} passed", 14)
 
 
 def sources_of(language: str, pattern: str) -> list[Path]:

@@ -9,7 +9,8 @@ The blocks come from deploy.md, operate.md and security.md. The cases also cover
 - taking, copying and restoring a backup;
 - a cluster that is restored, loses a node permanently and gets a new controller;
 - startup on a full disk;
-- recovering a dynamic and a static quorum from one controller.
+- recovering a dynamic and a static quorum from one controller;
+- the procedures of operate.md again with TLS, SCRAM and ACLs, and a rotation of the nodes' password.
 """
 
 from compat.runner import Suite

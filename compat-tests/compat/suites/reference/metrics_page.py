@@ -39,6 +39,7 @@ LABELS_WITHOUT_SERIES = {
     "kafka_consumergroup_current_offset": ["consumergroup", "partition", "topic"],
     "kafka_consumergroup_lag": ["consumergroup", "partition", "topic"],
     "kafka_server_sharepartitionmetrics_inflightmessagecount": ["group", "partition", "topic"],
+    "ottla_consumergroup_lag_seconds": ["consumergroup", "partition", "topic"],
     "ottla_partition_lost_offsets": ["partition", "topic"],
     "ottla_partition_open_transaction_offset": ["partition", "topic"],
 }

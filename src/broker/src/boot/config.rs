@@ -80,16 +80,31 @@ pub fn explain_config(options: &Options) -> Result<(Vec<Explained>, Vec<String>)
 pub fn configuration(options: &Options) -> Result<BrokerConfig, StartError> {
     // Kafka's `kafka-storage` reports only the first error, and scripts compare its output.
     if options.ignores_variables {
-        return BrokerConfig::new(read_settings(options, None)?).map_err(failed);
+        return BrokerConfig::new(read_settings(options, None, RetryPolicy::Startup)?).map_err(failed);
     }
     read_config(options, None)
 }
 
 fn read_config(options: &Options, ephemeral_dir: Option<&Path>) -> Result<BrokerConfig, StartError> {
-    BrokerConfig::with_all_problems(read_settings(options, ephemeral_dir)?).map_err(failed)
+    BrokerConfig::with_all_problems(read_settings(options, ephemeral_dir, RetryPolicy::Startup)?).map_err(failed)
 }
 
-fn read_settings(options: &Options, ephemeral_dir: Option<&Path>) -> Result<Settings, StartError> {
+/// Reads the configuration of a running node again, as its files have it now.
+pub(super) fn reread_config(options: &Options, ephemeral_dir: Option<&Path>) -> Option<BrokerConfig> {
+    // A pipe has been read to its end, and opening it again could block forever.
+    if options.properties.as_ref().is_some_and(|path| !path.is_file()) {
+        return None;
+    }
+    let settings = read_settings(options, ephemeral_dir, RetryPolicy::Running);
+    let config = settings.and_then(|settings| BrokerConfig::new(settings).map_err(failed));
+    config.inspect_err(|error| tracing::debug!("cannot read the configuration again: {}", error.message)).ok()
+}
+
+fn read_settings(
+    options: &Options,
+    ephemeral_dir: Option<&Path>,
+    retries: RetryPolicy,
+) -> Result<Settings, StartError> {
     let content = match &options.properties {
         Some(path) => Some(std::fs::read(path).map_err(|e| failed(format!("{} cannot be read: {e}", path.display())))?),
         None => None,
@@ -117,7 +132,7 @@ fn read_settings(options: &Options, ephemeral_dir: Option<&Path>) -> Result<Sett
     }
     let machine = Machine(&options.environment);
     let java = JavaOptions::of(|name| machine.variable(name));
-    providers::resolve(&mut settings, &Kubernetes::new(&machine, &java, RetryPolicy::Startup)).map_err(failed)?;
+    providers::resolve(&mut settings, &Kubernetes::new(&machine, &java, retries)).map_err(failed)?;
     Ok(settings)
 }
 

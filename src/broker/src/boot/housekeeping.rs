@@ -48,6 +48,7 @@ pub(crate) async fn run(node: Arc<Node>) {
     let mut directories = JoinSet::new();
     for directory in node.replicas.directories().indexes() {
         directories.spawn(run_in(Arc::clone(&node), directory));
+        directories.spawn(super::kept_logs::run(Arc::clone(&node), directory));
     }
     let expiry_check = millis(node.config.logs.producer_id_expiration_check_interval_ms);
     tokio::join!(

@@ -62,10 +62,14 @@ async fn log_why_waiting(node: &Node) -> Infallible {
     loop {
         time::sleep(WAITING_LINE_INTERVAL).await;
         if let Some(why) = node.controller.why_out_of_reach().filter(|_| node.controller.broker_epoch() < 0) {
+            let advice = match node.controller.are_credentials_rejected() {
+                true => "Check that all nodes have the current password or certificate, and are in super.users",
+                false => "Check that a majority of the controllers is running and reachable",
+            };
             warn!(
                 target: "kafka.server.BrokerLifecycleManager",
                 "[BrokerLifecycleManager id={}] Waiting for the active controller: {why}. The broker cannot start \
-                 without it. Check that a majority of the controllers is running and reachable.",
+                 without it. {advice}.",
                 node.id
             );
         }

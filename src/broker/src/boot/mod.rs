@@ -8,7 +8,7 @@
 //! `watchdog` (stall detection), `running` (the shutdown sequence). [`mod@check`] reports startup problems in advance.
 //! `strimzi` prepares startup in a pod of Strimzi's operator. `memory_limit` finds the memory limit, and `memory`
 //! returns free memory when `memory_policy` says so. `overridden` warns about options that dynamic settings override.
-//! [`headings`] groups the options in the help.
+//! [`headings`] groups the options in the help. `kept_logs` looks after the logs of deleted topics.
 
 mod assignments;
 mod binding;
@@ -23,6 +23,7 @@ mod error;
 mod formatting;
 pub mod headings;
 pub(crate) mod housekeeping;
+mod kept_logs;
 mod lifecycle;
 mod log_reports;
 mod log_starts;

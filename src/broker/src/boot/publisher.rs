@@ -269,11 +269,15 @@ impl Publisher {
         if !unopened.leaders.is_empty() || !unopened.followers.is_empty() {
             self.apply_local(&unopened, image);
         }
+        let has_deletions = !self.started || changes.has_deletions();
         if !self.started {
             self.started = true;
             self.replicas.set_strays_aside();
         }
         self.metadata.publish(Arc::clone(image), *kraft_version);
+        if has_deletions {
+            self.replicas.review_kept_logs();
+        }
         let deleted: Vec<DeletedTopic> = changes
             .topics_deleted
             .values()
@@ -285,6 +289,9 @@ impl Publisher {
             self.share_coordinators.forget_topics(changes.topics_deleted.keys().copied().collect());
             self.groups.topics_deleted(deleted);
             self.remote.iter().for_each(|remote| remote.topics_deleted(changes.topics_deleted.keys().copied()));
+        } else if changes.has_deletions() {
+            self.groups.topics_deleted(Vec::new());
+            self.remote.iter().for_each(|remote| remote.topics_deleted(std::iter::empty()));
         }
     }
 }

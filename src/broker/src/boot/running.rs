@@ -7,6 +7,8 @@
 //! 3. The controller closes the metadata log. The publisher applies what is left, and ends.
 //! 4. Each log is closed: its indexes are sealed, its producers get a snapshot, and it is synced.
 //! 5. Checkpoints are written, then `.kafka_cleanshutdown` in each directory whose logs were all closed.
+//!
+//! An ephemeral node removes its directory in place of steps 4 and 5.
 
 use super::error::StartError;
 use super::lifecycle;
@@ -21,7 +23,7 @@ use ottla_server::network::listeners::Listeners;
 use ottla_server::node::Node;
 use ottla_server::replica::blocking::SpareWorker;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
@@ -178,7 +180,12 @@ impl RunningNode {
         if let Some(publisher) = self.publisher.take() {
             let _ = publisher.join();
         }
-        self.node.replicas.shut_down(epoch);
+        let is_removed = |log_dir: &String| self.ephemeral.as_deref() == Some(Path::new(log_dir));
+        if self.node.config.log_dirs.iter().all(is_removed) {
+            self.node.replicas.abandon();
+        } else {
+            self.node.replicas.shut_down(epoch);
+        }
         if let Some(dir) = &self.ephemeral {
             super::ephemeral::remove(dir);
         }

@@ -16,7 +16,7 @@
 //! controller-only node skips steps 5 to 7, and serves requests before the quorum has a majority.
 
 use super::binding::{advertise, bind};
-use super::config::{load_config, remote_store};
+use super::config::{load_config, remote_store, reread_config};
 use super::directories::{self, Directories};
 use super::error::{StartError, failed};
 use super::memory::{self, ReleaseRounds};
@@ -46,6 +46,7 @@ use ottla_os::lock::{DirLock, LockError};
 use ottla_os::socket::SocketOptions;
 use ottla_registry::settings::CompatibilityLevel;
 use ottla_server::access::Security;
+use ottla_server::access::borrowing::Borrower;
 use ottla_server::network::listeners::{Bound, Listeners};
 use ottla_server::node::Node;
 use ottla_server::node::config::NodeConfig;
@@ -168,7 +169,7 @@ fn start_with(
     raise_open_files_limit();
     log_start(&options, &config);
     let seed = declared::load(&mut options, &config)?;
-    let security = Arc::new(Security::new(&config, &options.environment).map_err(failed)?);
+    let security = security(&options, &config, ephemeral.clone())?;
     let store = remote_store(&config, &options.environment).map_err(failed)?;
     let remote = store.as_ref().map(|_| remote_runtime(&options)).transpose()?;
     let clock: Arc<dyn Clock> = options.clock.clone().unwrap_or_default();
@@ -224,6 +225,7 @@ fn start_with(
     let (of_controller, of_broker): (Vec<Bound>, Vec<Bound>) =
         bound.into_iter().partition(|bound| node.config.is_controller_listener(&bound.endpoint.listener));
     let mut addresses = listeners.open_controllers(node, of_controller).map_err(failed)?;
+    spawn_borrower(node, control.handle());
     if let Some(listener) = admin {
         // Probes are answered before the logs are loaded, which may take longer than a probe waits.
         let (data, report_dir) = (data.handle().clone(), options.variable(report::DIR_VARIABLE).map(Path::new));
@@ -271,6 +273,21 @@ fn start_with(
     }
     open_registry(&mut running, registry, options.schema_registry_file, &data_handle)?;
     Ok(running)
+}
+
+fn security(options: &Options, config: &NodeConfig, ephemeral: Option<PathBuf>) -> Result<Arc<Security>, StartError> {
+    let security = Arc::new(Security::new(config, &options.environment).map_err(failed)?);
+    let options = options.clone();
+    security.reload_logins_with(move || reread_config(&options, ephemeral.as_deref()));
+    Ok(security)
+}
+
+/// Starts the task with which a controller learns the users and ACLs that it needs to accept the others.
+fn spawn_borrower(node: &Node, control: &Handle) {
+    if node.config.roles.controller {
+        let (security, controller) = (Arc::clone(&node.security), Arc::clone(&node.controller));
+        control.spawn(boxed(Borrower::new(&node.config, &node.cluster_id, security, controller).run()));
+    }
 }
 
 fn open_directories(

@@ -229,6 +229,7 @@ impl Wiring<'_> {
         let testing = self.testing(&config);
         testing.observer.iter().for_each(|observer| transactions.report_markers_to(observer.activity()));
         Ok(Node {
+            descriptions: Default::default(),
             id,
             remote: remote?,
             cluster_id: self.dirs.cluster_id.clone(),
@@ -295,11 +296,17 @@ impl Wiring<'_> {
         let dir = options.variable(observer::DIR_VARIABLE).map(Into::into);
         let observes =
             config.roles.broker && (options.diagnoses || options.ui || options.test_controls || dir.is_some());
+        // Other nodes keep their directories for long, and their activity begins at each startup.
+        let is_restarted_by_tests = options.ephemeral || !options.admin_peers.is_empty() || dir.is_some();
+        let observer = observes.then(|| Observer::new(config.node_id, self.clock.now().wall_ms, dir));
+        if is_restarted_by_tests && self.dirs.dirs.iter().any(|dir| !dir.scan.logs.is_empty()) {
+            observer.iter().for_each(|observer| observer.activity().on_restart());
+        }
         Testing {
             skipped: Arc::clone(&self.skipped),
             controls: options.test_controls.then(|| Controls::new(options.chaos)),
             request_log: options.ui.then(Default::default),
-            observer: observes.then(|| Observer::new(config.node_id, self.clock.now().wall_ms, dir)),
+            observer,
             ui_writes: options.ui && (options.ui_write || options.test_controls),
             as_version: options.as_version,
             seeding: Default::default(),

@@ -10,7 +10,7 @@ use super::binding::{Acceptor, AllBusy, Connection, single_request};
 use super::guard::{Hosts, RejectedRequest};
 use super::login::{self, Endpoint};
 use super::reader::Reader;
-use super::{activity, controls, diagnoses, metrics, pandaproxy, probes, redpanda_probes, ui};
+use super::{activity, controls, diagnoses, metrics, pandaproxy, probes, redpanda_probes, repeats, ui};
 use crate::http::{self, BindError, Bound, HttpResult, Rejection, Response};
 use hyper::body::{Body, Incoming};
 use hyper::{HeaderMap, Method, Request, StatusCode};
@@ -91,8 +91,8 @@ pub(crate) fn open(
     let logins = login::Logins::default();
     let queries = Arc::new(Semaphore::new(QUERIES_MAX));
     let large_bodies = Arc::new(Semaphore::new(LARGE_BODIES_MAX));
-    let admin = Admin { node: Arc::clone(node), hosts, data, metrics, controls, ui, logins, queries, large_bodies };
-    let admin = Arc::new(admin);
+    let (node, changes) = (Arc::clone(node), repeats::Changes::default());
+    let admin = Arc::new(Admin { node, hosts, data, metrics, controls, ui, logins, changes, queries, large_bodies });
     let serve = move |stream, connection| serve(stream, connection, Arc::clone(&admin));
     tokio::spawn(boxed(Acceptor::new(sockets)?.serve_each(CONNECTIONS_MAX, AllBusy::EvictOldest, serve)));
     Ok(())
@@ -107,6 +107,7 @@ struct Admin {
     controls: Option<Arc<controls::TestControls>>,
     ui: Option<Arc<ui::Ui>>,
     logins: login::Logins,
+    changes: repeats::Changes,
     queries: Arc<Semaphore>,
     large_bodies: Arc<Semaphore>,
 }
@@ -202,6 +203,7 @@ impl Admin {
         let path = head.uri.path().to_owned();
         let endpoint = if path.starts_with("/control") { Endpoint::Controls } else { Endpoint::WebUi };
         let user = self.logins.user(node, &head.headers, connection.peer, endpoint).await?;
+        self.changes.admit(&head.headers)?;
         let stops = |_| Rejection::stopping();
         if let Some(controls) = self.controls.clone().filter(|_| endpoint == Endpoint::Controls) {
             let permit = controls.admit(&user)?;

@@ -65,6 +65,15 @@ impl User {
         self.is_allowed(operation, resource, Audit::Quiet)
     }
 
+    /// Whether there is any name under which the user may create a topic.
+    pub(super) fn may_create_some_topic(&self) -> bool {
+        let Caller { principal, address, .. } = &self.caller;
+        let authorization = self.node.security.authorization.as_ref();
+        self.may(Operation::Create, Resource::Cluster)
+            || authorization
+                .is_some_and(|all| all.with(|acls| acls.allows_on_some_topic(principal, *address, Operation::Create)))
+    }
+
     /// Whether an ACL or `super.users` grants a permission to this user in particular.
     pub(super) fn is_granted_by_name(&self, operation: Operation, resource: Resource<'_>) -> bool {
         let Caller { principal, address, .. } = &self.caller;
@@ -214,7 +223,7 @@ impl Logins {
             }
             Credentials::Token(_) => ("a token".to_owned(), "the token is not valid"),
         };
-        let Some(name) = self.name_of(node, guards, given).await else {
+        let Some(name) = self.name_of(node, guards, given, peer).await else {
             tracing::info!("Failed authentication with /{} over HTTP ({who})", peer.ip().to_canonical());
             // The delay slows down guessing.
             time::sleep(delay).await;
@@ -225,13 +234,26 @@ impl Logins {
         Ok(User::new(node, Principal::user(&name), peer, Some(header)))
     }
 
-    async fn name_of(&self, node: &Arc<Node>, guards: Vec<Arc<Guard>>, given: Credentials) -> Option<String> {
+    async fn name_of(
+        &self,
+        node: &Arc<Node>,
+        guards: Vec<Arc<Guard>>,
+        given: Credentials,
+        peer: SocketAddr,
+    ) -> Option<String> {
         // Token introspection holds no permit, because the identity provider may hang.
         let asking = guards.iter().flat_map(|guard| &guard.sasl).find(|sasl| sasl.has_introspection());
         if let (Some(sasl), Credentials::Token(token)) = (asking, &given) {
             return sasl.user_by_introspection(token, || node.clock.now().wall_ms).await;
         }
         let permit = Arc::clone(&self.0).acquire_owned().await;
+        // This needs the permit too. Otherwise a caller could guess quickly, by abandoning each request that waits.
+        if let Credentials::Password(name, password) = &given {
+            let accounts = node.security.accounts.at(node.clock.now().wall_ms);
+            if guards.iter().flat_map(|guard| &guard.sasl).any(|sasl| sasl.recognizes(name, password, &accounts)) {
+                return Some(name.clone());
+            }
+        }
         let shared = Arc::clone(node);
         let checking = tokio::task::spawn_blocking(move || {
             let _permit = permit;
@@ -240,7 +262,9 @@ impl Logins {
                 Credentials::Password(name, password) => {
                     sasl.has_password(name, password, &shared.security.accounts.at(wall_ms)).then(|| name.clone())
                 }
-                Credentials::Token(token) => sasl.user_of_token(token, wall_ms),
+                Credentials::Token(token) => {
+                    sasl.user_of_token(token, wall_ms, |why| shared.rejections.warn_of_token(peer.ip(), why))
+                }
             })
         });
         checking.await.ok().flatten()

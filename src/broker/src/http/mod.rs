@@ -13,6 +13,7 @@
 //! | `pandaproxy` | 501 on the port of Redpanda's HTTP proxy, in the image |
 //! | [`guard`], [`login`] | protection against other web sites; authentication and authorization |
 //! | `reader` | the names that probes and metrics may show to a request |
+//! | `repeats` | the ids that keep a browser from making a change twice |
 //! | `origins` | the web sites that the operator trusts, and CORS for them |
 //! | `binding`, `message`, `fields` | sockets; responses and request bodies; the fields of a JSON body |
 //! | `new_record`, `serializer` | a record in a JSON body, and its encoding by a schema |
@@ -40,6 +41,7 @@ pub mod pandaproxy;
 mod probes;
 mod reader;
 mod redpanda_probes;
+mod repeats;
 pub mod schema_registry;
 mod serializer;
 mod ui;

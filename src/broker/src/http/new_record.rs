@@ -8,13 +8,15 @@ use super::serializer::{Schema, Times};
 use super::{Fields, HttpResult, Rejection, serializer};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::is_internal_topic;
 use ottla_client::producer::partitioner::partition_of_key;
 use ottla_client::text;
 use ottla_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use ottla_protocol::messages::{ProduceRequest, ProduceResponse};
-use ottla_record::batch::{BatchBuilder, Record};
+use ottla_record::batch::BatchBuilder;
+use ottla_record::compression::{Compression, CompressionType};
 use ottla_server::limits::waits::timeout_ms;
 use ottla_server::node::Node;
 use serde::de::IgnoredAny;
@@ -27,6 +29,13 @@ pub(crate) const PRODUCE_VERSION: i16 = 9;
 
 const FORMATS: [&str; 5] = ["text", "base64", "schema", "string", "json"];
 
+/// How a record is sent that exceeds the topic's `max.message.bytes`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Oversized {
+    AsItIs,
+    Compressed,
+}
+
 #[derive(Debug)]
 pub(crate) struct NewRecord {
     pub partition: i32,
@@ -37,15 +46,13 @@ pub(crate) struct NewRecord {
 impl NewRecord {
     /// Builds the record that `fields` describe. Precondition: the user is authorized to learn whether the topic
     /// exists.
-    pub(crate) async fn of(node: &Arc<Node>, fields: &Fields) -> HttpResult<NewRecord> {
-        NewRecord::of_producer(node, fields, None).await
-    }
-
+    ///
     /// With a `producer_id`, the record is the first of that idempotent producer, so its request can be repeated.
-    pub(crate) async fn of_producer(
+    pub(crate) async fn of(
         node: &Arc<Node>,
         fields: &Fields,
         producer_id: Option<i64>,
+        oversized: Oversized,
     ) -> HttpResult<NewRecord> {
         let name = fields.required_name("topic")?;
         let mut headers = headers(fields)?;
@@ -69,19 +76,32 @@ impl NewRecord {
         };
         let absent = || Rejection::missing(format!("{name} has no partition {partition}; it has 0 to {}", count - 1));
         let leader = topic.partition(partition).ok_or_else(absent)?.leader;
-        let headers = &Vec::from_iter(headers.iter().map(|(name, value)| (*name, value.as_deref())));
-        let timestamp = node.data_time().wall_ms;
-        let record = Record { timestamp, key: key.as_deref(), value: value.as_deref(), headers };
+        let timestamp = fields.number("timestamp", 0..=i64::MAX)?.unwrap_or_else(|| node.data_time().wall_ms);
         let mut builder = BatchBuilder::new(0);
         if let Some(id) = producer_id {
             builder.producer(id, 0, 0);
         }
-        let batch = builder.append(record).build();
+        let each = headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref()));
+        builder.append_fields(0, timestamp, key.as_deref(), value.as_deref(), each);
+        let bytes_max = node.replicas.settings(name, &node.metadata.image_full()).max_message_bytes;
+        let bytes_max = usize::try_from(bytes_max).unwrap_or(0);
+        let batch = if oversized == Oversized::Compressed && builder.uncompressed_size() > bytes_max {
+            let compressing = tokio::task::spawn_blocking(move || compressed(builder, bytes_max));
+            compressing.await.map_err(|_| Rejection::stopping())?
+        } else {
+            builder.build()
+        };
         let data = PartitionProduceData::default().with_index(partition).with_records(batch.ok());
         let topic = TopicProduceData::default().with_name(text(name).into()).with_partition_data(vec![data]);
         let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(timeout_ms(node.config.waits.record_ack));
         Ok(NewRecord { partition, leader, request: request.with_topic_data(vec![topic]) })
     }
+}
+
+/// Prefers gzip, which every client can read. If the batch fits with neither codec, the leader rejects it.
+fn compressed(mut builder: BatchBuilder, bytes_max: usize) -> std::io::Result<Bytes> {
+    let gzip = builder.compression(Compression::of(CompressionType::Gzip)).build()?;
+    if gzip.len() <= bytes_max { Ok(gzip) } else { builder.compression(Compression::of(CompressionType::Zstd)).build() }
 }
 
 /// Returns the offset of the record.
@@ -96,9 +116,9 @@ pub(crate) fn offset_in(response: &ProduceResponse) -> Result<i64, ApiError> {
     }
 }
 
-type Headers<'a> = Vec<(&'a str, Option<Vec<u8>>)>;
+type Headers = Vec<(Vec<u8>, Option<Vec<u8>>)>;
 
-pub(super) fn headers(fields: &Fields) -> HttpResult<Headers<'_>> {
+pub(super) fn headers(fields: &Fields) -> HttpResult<Headers> {
     let allowed = "[[name, value], …], where a value is a string, null or {\"base64\": string}";
     Ok(fields.read("headers", parse_headers, allowed)?.unwrap_or_default())
 }
@@ -109,7 +129,7 @@ pub(crate) async fn serialize(
     topic: &str,
     field: &str,
     fields: &Fields,
-    headers: &mut Headers<'_>,
+    headers: &mut Headers,
 ) -> HttpResult<Option<Vec<u8>>> {
     let Some(given) = fields.text(field)? else { return Ok(None) };
     let choice = fields.get(&format!("{field}_schema"));
@@ -145,7 +165,7 @@ pub(crate) async fn serialize(
     }
     // A deserializer would prefer a schema id in a header, and would then read the id in the payload as data.
     let id_header = format!("__{field}_schema_id");
-    headers.retain(|(name, _)| *name != id_header);
+    headers.retain(|(name, _)| name != id_header.as_bytes());
     encoded.map_err(|rejection| {
         if rejection.status.is_server_error() {
             return rejection;
@@ -172,11 +192,14 @@ async fn encode_string(schema: &Schema, message: Option<&str>, given: &str) -> H
     if is_mismatch(&as_string) { as_json } else { as_string }
 }
 
-fn parse_headers(all: &Value) -> Option<Headers<'_>> {
+fn parse_headers(all: &Value) -> Option<Headers> {
+    let bytes = |given: &Value| match given {
+        Value::String(text) => Some(text.as_bytes().to_vec()),
+        binary => STANDARD.decode(binary["base64"].as_str()?).ok(),
+    };
     let headers = all.as_array()?.iter().map(|header| match header.as_array()?.as_slice() {
-        [Value::String(name), Value::String(value)] => Some((name.as_str(), Some(value.as_bytes().to_vec()))),
-        [Value::String(name), Value::Null] => Some((name.as_str(), None)),
-        [Value::String(name), binary] => Some((name.as_str(), Some(STANDARD.decode(binary["base64"].as_str()?).ok()?))),
+        [name, Value::Null] => Some((bytes(name)?, None)),
+        [name, value] => Some((bytes(name)?, Some(bytes(value)?))),
         _ => None,
     });
     headers.collect()

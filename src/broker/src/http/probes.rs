@@ -41,7 +41,9 @@ pub(crate) fn why_not_ready(node: &Node) -> Option<String> {
     } else if let Some(cause) = node.progress.stale() {
         Some(with_cause(&cause.to_string()))
     } else if !node.config.roles.broker {
-        node.controller.why_out_of_reach().filter(|_| node.controller.leader().id < 0)
+        node.controller
+            .why_out_of_reach()
+            .filter(|_| node.controller.leader().id < 0 || node.controller.are_credentials_rejected())
     } else {
         // A broker that merely cannot reach the controllers stays ready. If all brokers were removed from the load
         // balancer, no client could connect.

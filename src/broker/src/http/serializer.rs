@@ -2,6 +2,7 @@
 
 use super::{Fields, HttpResult, Rejection};
 use ottla_base::work_memory::{self, Reservation};
+use ottla_record::schema_id::Side;
 use ottla_registry::Invalid;
 use ottla_registry::call::Call;
 use ottla_registry::parsed::Parsed;
@@ -9,7 +10,11 @@ use ottla_server::node::Node;
 use ottla_server::schema_registry::calls;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// The subjects that the registry has for a topic's keys and values.
+pub(super) type Subjects = BTreeMap<Side, String>;
 
 /// The fields that choose a schema. Without `id` and `subject` it is the latest of `TOPIC-key` or `TOPIC-value`.
 pub(crate) const CHOICE: [&str; 3] = ["id", "subject", "message"];
@@ -42,7 +47,7 @@ pub(super) async fn find(node: &Arc<Node>, topic: &str, field: &str, choice: &Fi
         Some(id) => (id, named.map_or_else(|| format!(":*:{own}"), str::to_owned), None),
         None => {
             let subject = named.unwrap_or(&own);
-            let latest = match get(node, format!("/subjects/{}/versions/latest", escaped(subject))).await {
+            let latest = match latest(node, subject).await {
                 Err(rejection) if named.is_none() && rejection.status == 404 => return Ok(None),
                 other => other?,
             };
@@ -55,8 +60,34 @@ pub(super) async fn find(node: &Arc<Node>, topic: &str, field: &str, choice: &Fi
     Ok(Some(Schema { id, version: version.map(|version| (subject, version)), response: Arc::new(response) }))
 }
 
+/// Whether a version of `subject` has the schema `id`.
+pub(super) async fn has_version(node: &Arc<Node>, subject: &str, id: i32) -> HttpResult<bool> {
+    match get(node, format!("/schemas/ids/{id}/subjects?subject={}", escaped(subject))).await {
+        Err(rejection) if rejection.status == 404 => Ok(false),
+        subjects => Ok(subjects?.as_array().is_some_and(|all| all.iter().any(|it| it == subject))),
+    }
+}
+
 pub(super) fn escaped(name: &str) -> String {
     utf8_percent_encode(name, NON_ALPHANUMERIC).to_string()
+}
+
+/// Looks up which subjects the topic has now. Fails if the registry is unavailable.
+pub(super) async fn subjects(node: &Arc<Node>, topic: &str) -> HttpResult<Subjects> {
+    let mut subjects = Subjects::new();
+    for side in Side::BOTH {
+        let subject = side.subject(topic);
+        match latest(node, &subject).await {
+            Ok(_) => _ = subjects.insert(side, subject),
+            Err(rejection) if rejection.status == 404 => {}
+            Err(rejection) => return Err(rejection),
+        }
+    }
+    Ok(subjects)
+}
+
+async fn latest(node: &Arc<Node>, subject: &str) -> HttpResult {
+    get(node, format!("/subjects/{}/versions/latest", escaped(subject))).await
 }
 
 async fn get(node: &Arc<Node>, target: String) -> HttpResult {

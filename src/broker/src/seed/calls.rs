@@ -1,9 +1,9 @@
 //! Builds the registry requests for a declared schema, both for a dry run and for the cluster's registry.
 
-use super::error::{LoadError, SchemaError};
 use ottla_registry::call::{Call, Reply};
 use ottla_registry::machine::Registry;
 use ottla_registry::request::{NORMALIZE_FIELD, SEED_METHOD};
+use ottla_seed_files::error::{LoadError, SchemaError};
 use ottla_server::testing::state::seeds::Schema;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};

@@ -17,9 +17,9 @@ use ottla_protocol::messages::FetchRequest;
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use ottla_record::batch::{self, BatchHeader, RECORD_BATCH_OVERHEAD, RecordView, TimestampType};
 use ottla_record::compression;
+use ottla_seed_files::entry::{Entry, Field};
 use ottla_server::node::Node;
 use ottla_server::testing::state::seeds::blocks::Cursor;
-use ottla_server::testing::state::seeds::entry::{Entry, Field};
 use ottla_server::testing::state::seeds::{Seed, Topic};
 use std::collections::BTreeSet;
 use std::io;
@@ -28,7 +28,7 @@ use std::sync::Arc;
 
 const FETCH_BYTES: i32 = 1 << 20;
 /// No batch of a seed is larger.
-const BATCH_BYTES_MAX: usize = super::FILE_BYTES_MAX as usize;
+const BATCH_BYTES_MAX: usize = ottla_seed_files::text::FILE_BYTES_MAX as usize;
 /// Each guess of a topic's first partition count sorts all its declared records, so a large seed gets fewer guesses.
 const GUESSED_RECORDS_MAX: usize = 10_000_000;
 const GUESSES_MIN: usize = 8;

@@ -1,15 +1,16 @@
 //! Reads the groups of a seed. Each offset is stored with its topic, because it is committed when that topic is created.
 
-use super::error::{FieldError, LoadError};
-use super::yaml::{Value, hint};
 use ottla_config::BrokerConfig;
+use ottla_seed_files::error::{FieldError, LoadError};
+use ottla_seed_files::fields::{OF_GROUP, OF_GROUP_OFFSET};
+use ottla_seed_files::yaml::{Value, hint};
 use ottla_server::testing::state::seeds::{CommittedOffset, Topic};
 
 /// The limit of a string in the records of the offsets topic.
 const NAME_BYTES_MAX: usize = i16::MAX as usize;
 
 pub(super) fn add(value: &Value, topics: &mut [Topic], config: &BrokerConfig) -> Result<(), LoadError> {
-    let fields = value.fields("a group", &["name", "offsets"])?;
+    let fields = value.fields("a group", &OF_GROUP)?;
     let name = fields.required("name")?;
     let group = name.text("name")?;
     if !(1..=NAME_BYTES_MAX).contains(&group.len()) {
@@ -19,7 +20,7 @@ pub(super) fn add(value: &Value, topics: &mut [Topic], config: &BrokerConfig) ->
 }
 
 fn add_offset(group: &str, value: &Value, topics: &mut [Topic], config: &BrokerConfig) -> Result<(), LoadError> {
-    let fields = value.fields("a group's offset", &["topic", "partition", "offset", "metadata"])?;
+    let fields = value.fields("a group's offset", &OF_GROUP_OFFSET)?;
     let named = fields.required("topic")?;
     let name = named.text("topic")?;
     let Some(topic) = topics.iter_mut().find(|topic| topic.name == name) else {

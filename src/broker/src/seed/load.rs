@@ -1,15 +1,16 @@
 //! Reads and validates the declarations in `--topic`, the seed file and `KAFKA_CREATE_TOPICS`. It changes nothing.
 
-use super::content::Collector;
-use super::error::{LoadError, RecordError, SchemaError, TopicError};
-use super::offsets::KeptOffsets;
-use super::records::Records;
 use super::schemas::Schemas;
-use super::truncation::{self, COPY_FILE};
-use super::yaml::{Kind, Value};
-use super::{groups, json, text, topics};
+use super::{groups, topics};
 use ottla_config::{BrokerConfig, TopicSettings};
 use ottla_registry::settings::CompatibilityLevel;
+use ottla_seed_files::error::{LoadError, RecordError, SchemaError, TopicError};
+use ottla_seed_files::offsets::KeptOffsets;
+use ottla_seed_files::records::Records;
+use ottla_seed_files::truncation::{self, COPY_FILE};
+use ottla_seed_files::yaml::Value;
+use ottla_seed_files::{fields, json, text};
+use ottla_server::testing::state::seeds::content::Collector;
 use ottla_server::testing::state::seeds::spool::Spool;
 use ottla_server::testing::state::seeds::{Content, Declared, Seed, Topic};
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +20,6 @@ use std::sync::Arc;
 pub const VARIABLE: &str = "OTTLA_SEED_FILE";
 pub const TOPICS_VARIABLE: &str = "KAFKA_CREATE_TOPICS";
 pub const SEPARATOR_VARIABLE: &str = "KAFKA_CREATE_TOPICS_SEPARATOR";
-const FIELDS: [&str; 4] = ["topics", "schemas", "groups", "schema_registry"];
 /// To detect an edit of those fields, every record would have to be decoded exactly as the earlier release did.
 const DECODED_WARNING: &str = "The seed's records have key_decoded or value_decoded, which are ignored. A value that \
     was edited there is still served unchanged, from key_base64 or value_base64. Remove the decoded fields, or make \
@@ -94,7 +94,7 @@ fn read<'a>(sources: &'a Sources<'a>, level: CompatibilityLevel) -> Result<Loade
 pub fn enables_registry(path: &Path) -> bool {
     let read = || {
         let file = text::read(path, None).ok().filter(|file| file.text.contains("schema_registry"))?;
-        json::parse_or_yaml(&file).ok()?.fields("a seed", &FIELDS).ok()?.flag("schema_registry").ok()
+        json::parse_or_yaml(&file).ok()?.fields("a seed", &fields::OF_SEED).ok()?.flag("schema_registry").ok()
     };
     read().unwrap_or(false)
 }
@@ -145,7 +145,7 @@ impl Loader<'_> {
             ));
             return Ok(());
         }
-        let fields = root.fields("a seed", &FIELDS)?;
+        let fields = root.fields("a seed", &fields::OF_SEED)?;
         self.loaded.declared.enables_registry = fields.flag("schema_registry")?;
         let dir = path.parent().unwrap_or(Path::new(""));
         let mut schemas = Schemas::new(level);
@@ -174,13 +174,14 @@ impl Loader<'_> {
         dir: &Path,
         spool: &Arc<Spool>,
     ) -> Result<(), LoadError> {
-        let fields = value.fields("a topic", &topics::FIELDS)?;
+        let fields = value.fields("a topic", &fields::OF_TOPIC)?;
         let mut topic = topics::from_seed(fields, self.sources.config.topic_defaults.rules())?;
         if let Some(at) = self.option_topics.iter().position(|other| other.name == topic.name) {
             topics::merge(&mut topic, self.option_topics.remove(at))?;
         }
         let settings = self.check(&topic)?;
         let partitions = topic.partitions.unwrap_or(self.sources.config.topics.num_partitions);
+        let mut collector = Collector::new(spool);
         let mut records = Records {
             settings: &settings,
             partitions,
@@ -189,31 +190,19 @@ impl Loader<'_> {
             value_schema: schemas.encoder(&topic.name, fields, "value")?,
             now_ms: self.sources.now_ms,
             bytes: &mut self.bytes,
-            collector: Collector::new(spool),
+            sink: &mut |record| collector.push(record),
             has_decoded: false,
         };
         fields.items("records")?.iter().try_for_each(|record| records.add(record))?;
-        let paths = match fields.get("records_file") {
-            Some(Value { kind: Kind::List(paths), .. }) => &paths[..],
-            Some(path) => std::slice::from_ref(path),
-            None => &[],
-        };
-        for path in paths {
+        for path in fields::records_files(fields) {
             records.add_file(text::Reader::open(&dir.join(path.text("records_file")?), Some(&path.place))?)?;
         }
         if records.has_decoded && !self.loaded.warnings.iter().any(|it| it == DECODED_WARNING) {
             self.loaded.warnings.push(DECODED_WARNING.to_owned());
         }
         topic.kept_offsets = records.kept_offsets.map(KeptOffsets::into_ranges);
-        let content =
-            records.collector.finish(&topic).map_err(|error| fields.place.error(RecordError::Spool(error)))?;
-        // Without the count, lines that are missing from a file would pass for a gap in the offsets.
-        if let Some(count) = fields.get("record_count") {
-            let (declared, found) = (count.number("record_count", 0, usize::MAX)?, content.records.record_count());
-            if declared != found {
-                return Err(count.place.error(TopicError::RecordCount { name: topic.name.clone(), declared, found }));
-            }
-        }
+        let content = collector.finish(&topic).map_err(|error| fields.place.error(RecordError::Spool(error)))?;
+        fields::check_record_count(fields, &topic.name, content.records.record_count())?;
         self.contents.insert(topic.name.clone(), content);
         self.loaded.declared.topics.push(topic);
         Ok(())

@@ -1,12 +1,12 @@
 //! Declared state: the topics, schemas and records of `--topic`, `KAFKA_CREATE_TOPICS` and `--seed`.
 //!
-//! `load` reads and validates everything before the node touches a directory: `text` decodes a file, `yaml` or
-//! `json` parses it, and `schemas`, `topics`, `records`, `offsets` and `groups` interpret it. `apply` creates what
+//! `load` reads and validates everything before the node touches a directory: `ottla-seed-files` parses the files and
+//! reads the records, and `schemas`, `topics` and `groups` interpret the rest. `apply` creates what
 //! is missing, using `register` for schemas, `write` or `restore` for records, and `commit` for groups. `notes` stores
 //! what was seeded, and `differences` and `subjects` compare the declarations with that.
 //!
 //! Invariants
-//! - Each file is read once. `content` puts the validated records into a temporary file, from which startup and every
+//! - Each file is read once. The validated records go into a temporary file, from which startup and every
 //!   reset write them. A later change to the seed's files therefore has no effect.
 //! - Startup deletes nothing, and never changes a complete topic. The node that creates a topic writes its records.
 //! - A declaration is applied, or startup fails. Only `KAFKA_CREATE_TOPICS` accepts an existing topic that differs.
@@ -16,30 +16,19 @@
 mod apply;
 mod calls;
 mod commit;
-mod content;
 mod differences;
-pub mod error;
 mod failure;
 mod groups;
-mod json;
 mod load;
 mod notes;
-mod offsets;
-mod records;
 mod register;
 mod restore;
 mod schemas;
 mod subjects;
-mod text;
 mod topics;
-mod truncation;
 mod write;
-mod yaml;
 
 pub(crate) use apply::{after_reset, at_startup};
 pub use failure::Failure;
 pub use load::{SEPARATOR_VARIABLE, Sources, TOPICS_VARIABLE, VARIABLE, enables_registry, load, registry_port};
 pub(crate) use notes::carry_notes;
-pub use records::{BYTES_MAX, OVERHEAD_BYTES, PREFIX_BYTES};
-pub use text::FILE_BYTES_MAX;
-pub use topics::PARTITIONS_MAX;

@@ -6,7 +6,6 @@
 //! - The same declaration and time give the same bytes, by which a leader recognizes what it has already.
 
 use super::failure::Failure;
-use super::records::bytes_at_most;
 use super::write::{Writer, retry};
 use crate::admin_client::checked;
 use bytes::{Buf, Bytes};
@@ -15,6 +14,7 @@ use ottla_config::table::SEEDING;
 use ottla_metadata::TopicImage;
 use ottla_protocol::api::PEER;
 use ottla_record::batch::BatchBuilder;
+use ottla_seed_files::records::bytes_at_most;
 use ottla_server::handlers::seeded_batches::{self, CHUNK_OFFSETS_MAX, Chunk, FOREIGN_RECORDS};
 use ottla_server::node::Node;
 use ottla_server::testing::state::seeds::Topic;

@@ -2,34 +2,21 @@
 //! registry's own rules before anything is written.
 
 use super::calls::{self, Registered};
-use super::error::{LoadError, SchemaError};
-use super::text;
-use super::yaml::{Fields, Value, hint};
 use ottla_registry::call::Reply;
 use ottla_registry::errors::Code;
 use ottla_registry::machine::{Registry, RegistryConfig};
+use ottla_registry::names;
 use ottla_registry::parsed::Parsed;
 use ottla_registry::settings::CompatibilityLevel;
-use ottla_registry::{Invalid, names};
+use ottla_seed_files::error::{LoadError, SchemaError};
+use ottla_seed_files::fields::{OF_REFERENCE, OF_SCHEMA};
+use ottla_seed_files::records::Encoder;
+use ottla_seed_files::text;
+use ottla_seed_files::yaml::{Fields, Value, hint};
 use ottla_server::testing::state::seeds::{Import, Schema};
 use std::collections::BTreeSet;
 use std::path::Path;
 
-const FIELDS: [&str; 13] = [
-    "subject",
-    "schema",
-    "file",
-    "type",
-    "references",
-    "compatibility",
-    "normalize",
-    "metadata",
-    "rule_set",
-    "id",
-    "version",
-    "guid",
-    "deleted",
-];
 const TYPES: [&str; 3] = ["AVRO", "PROTOBUF", "JSON"];
 
 #[derive(Debug)]
@@ -41,16 +28,6 @@ pub(super) struct Schemas {
     registry: Registry,
 }
 
-/// The schema of a topic's keys, or of its values.
-#[derive(Debug)]
-pub(super) struct Encoder {
-    /// An index into [`Schemas::declared`].
-    pub index: usize,
-    pub subject: String,
-    parsed: Parsed,
-    message: Option<String>,
-}
-
 impl Schemas {
     pub(super) fn new(default_level: CompatibilityLevel) -> Schemas {
         let registry = Registry::new(RegistryConfig { default_level, ..RegistryConfig::default() });
@@ -59,7 +36,7 @@ impl Schemas {
 
     /// Parses and validates a schema declaration. File names are relative to `dir`, the seed's directory.
     pub(super) fn add(&mut self, value: &Value, dir: &Path) -> Result<(), LoadError> {
-        let fields = value.fields("a schema", &FIELDS)?;
+        let fields = value.fields("a schema", &OF_SCHEMA)?;
         let subject = fields.required("subject")?.text("subject")?.to_owned();
         let (text, extension) = match (fields.get("schema"), fields.get("file")) {
             (Some(schema), None) => (schema.scalar().map_or_else(|| schema.json(), |it| Ok(it.to_owned()))?, None),
@@ -107,7 +84,7 @@ impl Schemas {
     }
 
     fn reference(&self, referrer: &str, value: &Value) -> Result<(String, usize), LoadError> {
-        let fields = value.fields("a reference", &["name", "subject", "version"])?;
+        let fields = value.fields("a reference", &OF_REFERENCE)?;
         let name = fields.required("name")?.text("name")?.to_owned();
         let subject = fields.required("subject")?.text("subject")?;
         let version = fields.get("version").map(|it| it.number("version", 1, i32::MAX)).transpose()?;
@@ -164,7 +141,8 @@ impl Schemas {
             }
             (Some(given), _) => return Err(given.place.error(SchemaError::NotProtobuf { field: message_field })),
         };
-        Ok(Some(Encoder { index, subject, parsed, message }))
+        let encode = Box::new(move |json: &str| parsed.encode_readable(message.as_deref(), json));
+        Ok(Some(Encoder { index, subject, encode }))
     }
 }
 
@@ -199,11 +177,4 @@ fn level(value: &Value) -> Result<String, LoadError> {
     CompatibilityLevel::parse(&text)
         .map_err(|allowed| value.place.error(SchemaError::InvalidLevel { text: text.clone(), allowed }))?;
     Ok(text)
-}
-
-impl Encoder {
-    /// Returns the bytes after the schema id, or `None` for Avro's null.
-    pub(super) fn encode(&self, json: &str) -> Result<Option<Vec<u8>>, Invalid> {
-        self.parsed.encode_readable(self.message.as_deref(), json)
-    }
 }

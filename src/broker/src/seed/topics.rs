@@ -1,34 +1,16 @@
 //! Reads a declared topic without its records: from `--topic`, from `KAFKA_CREATE_TOPICS`, or from a seed.
 
-use super::error::{FieldError, LoadError, TopicError};
-use super::yaml::{Fields, Kind, Value, hint};
 use ottla_base::ids::{CLUSTER_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
 use ottla_config::releases::TopicRules;
 use ottla_config::schema_validation::SchemaValidation;
 use ottla_config::{BrokerConfig, TopicOverrides, TopicSettings, keys, table, topic};
 use ottla_controller::topics::validate_topic_name;
+use ottla_seed_files::error::{FieldError, LoadError, TopicError};
+use ottla_seed_files::fields::PARTITIONS_MAX;
+use ottla_seed_files::yaml::{Fields, Kind, Value, hint};
 use ottla_server::testing::state::seeds::Topic;
 
-/// The controller writes at most 10,000 records per request: one for the topic, and one per partition and setting.
-pub const PARTITIONS_MAX: i32 = 9_000;
 const FORM: &str = "NAME[:PARTITIONS[:REPLICAS[:CLEANUP_POLICY]]]";
-
-pub(crate) const FIELDS: [&str; 14] = [
-    "name",
-    "partitions",
-    "replicas",
-    "config",
-    "records",
-    "records_file",
-    "key_subject",
-    "value_subject",
-    "key_message",
-    "value_message",
-    "raw",
-    "keep_offsets",
-    "offsets",
-    "record_count",
-];
 
 /// Parses the syntax of `--topic`. An empty part takes its default.
 pub(crate) fn from_option(text: &str, place: String) -> Result<Topic, LoadError> {

@@ -2,7 +2,6 @@
 //! response is stored once.
 
 use super::failure::Failure;
-use super::records::bytes_at_most;
 use crate::admin_client::offsets::{self, OffsetSpec};
 use crate::admin_client::{ask, checked};
 use bytes::Bytes;
@@ -15,9 +14,10 @@ use ottla_protocol::messages::describe_producers_request::TopicRequest;
 use ottla_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use ottla_protocol::messages::{DescribeProducersRequest, ProduceRequest};
 use ottla_record::batch::{self, BatchBuilder};
+use ottla_seed_files::entry::Entry;
+use ottla_seed_files::records::bytes_at_most;
 use ottla_server::node::Node;
 use ottla_server::testing::state::seeds::blocks::Cursor;
-use ottla_server::testing::state::seeds::entry::Entry;
 use ottla_server::testing::state::seeds::{Seed, Topic};
 use std::io;
 use std::sync::Arc;

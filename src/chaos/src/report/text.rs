@@ -1,6 +1,6 @@
 //! The printed report. Its length does not depend on the size of the test suite, because the JSON has the full lists.
 
-use super::{Effect, Report, SparedGroup, spared};
+use super::{Effect, Fault, Report, SparedGroup, spared};
 use crate::kinds::Kind;
 use ottla_base::words::{counted, shortened};
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The types of effect, with the likeliest causes of a failure first, and the maximum number of lines for each. There are
 /// few kinds of race, and each has its own advice.
 const EFFECTS: [(&str, usize); 5] =
-    [("redelivered", 4), ("written-twice", 4), ("race", usize::MAX), ("open-transaction", 2), ("start-committed", 1)];
+    [("redelivered", 4), ("written-twice", 4), ("open-transaction", 2), ("race", usize::MAX), ("start-committed", 1)];
+/// The kinds of fault whose effect the broker can see, each with that effect.
+const CAUSES: [(Kind, &str); 2] = [(Kind::Evict, "redelivered"), (Kind::LostResponse, "written-twice")];
 const DUPLICATES_ADVICE: &str = "  Enable idempotence, or leave this fault out with --chaos-only=-lost-response.";
 const FAULTS_MAX: usize = 5;
 /// The maximum number of groups that are named for one reason.
@@ -34,15 +36,32 @@ pub(super) fn of_report(report: &Report, effects: &[Effect]) -> String {
     lines.extend(of_effects(effects));
     lines.extend(spared);
     let faults = Vec::from_iter(faults.iter().filter(|it| it.kind != Kind::Delay.name()));
-    let omitted = faults.len().saturating_sub(FAULTS_MAX);
-    if omitted > 0 {
-        lines.push(format!("The last {FAULTS_MAX} faults other than delays (the broker's log has all):"));
+    if faults.len() > FAULTS_MAX {
+        lines.push(format!("{FAULTS_MAX} of the faults other than delays (the broker's log has all):"));
     } else if !faults.is_empty() {
         lines.push("Faults other than delays:".to_owned());
     }
-    lines.extend(faults[omitted..].iter().map(|it| format!("  {}", it.text)));
+    lines.extend(likeliest_causes(&faults, effects).iter().map(|it| format!("  {}", it.text)));
     lines.push(CAVEATS.to_owned());
     lines.join("\n")
+}
+
+/// Chooses the latest faults, but those with an effect before others, and one of each kind before a second. Those with
+/// an effect are listed first, and otherwise the order is kept.
+fn likeliest_causes<'a>(faults: &[&'a Fault], effects: &[Effect]) -> Vec<&'a Fault> {
+    let seen = BTreeSet::from_iter(effects.iter().map(|it| (it.effect, &it.subject)));
+    let mut turns = BTreeMap::<_, usize>::new();
+    let mut ranked = Vec::from_iter(faults.iter().enumerate().rev().map(|(at, it)| {
+        let has_effect =
+            CAUSES.iter().any(|(kind, effect)| kind.name() == it.kind && seen.contains(&(*effect, &it.subject)));
+        let turn = turns.entry((has_effect, it.kind)).or_default();
+        *turn += 1;
+        (!has_effect, *turn, at)
+    }));
+    ranked.sort_by_key(|&(is_harmless, turn, _)| (is_harmless, turn));
+    ranked.truncate(FAULTS_MAX);
+    ranked.sort_by_key(|&(is_harmless, _, at)| (is_harmless, at));
+    ranked.into_iter().map(|(.., at)| faults[at]).collect()
 }
 
 /// Shows the latest effects of each type. Every group or topic gets one line before any gets a second.

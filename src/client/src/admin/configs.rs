@@ -154,6 +154,20 @@ impl Client {
 
     /// Applies the changes atomically. Each setting may appear only once.
     pub async fn change_configs(&self, resource: &Resource, changes: &[(&str, Change)]) -> Result<()> {
+        self.send_changes(resource, changes, IncrementalAlterConfigsRequest::default()).await
+    }
+
+    /// Returns the error that [`Client::change_configs`] would return, and changes nothing.
+    pub async fn validate_configs(&self, resource: &Resource, changes: &[(&str, Change)]) -> Result<()> {
+        self.send_changes(resource, changes, IncrementalAlterConfigsRequest::default().with_validate_only(true)).await
+    }
+
+    async fn send_changes(
+        &self,
+        resource: &Resource,
+        changes: &[(&str, Change)],
+        request: IncrementalAlterConfigsRequest,
+    ) -> Result<()> {
         let configs = changes.iter().map(|(key, change)| {
             let (operation, value) = match change {
                 Change::Set(value) => (0, value.clone()),
@@ -170,7 +184,7 @@ impl Client {
             .with_resource_type(resource.kind as i8)
             .with_resource_name(text(&resource.name))
             .with_configs(configs.collect());
-        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![altered]);
+        let request = request.with_resources(vec![altered]);
         // A broker validates a change to its own configuration and forwards it. Controllers do not forward requests.
         let to = if self.config().to_controllers && resource.kind == Kind::Broker { To::Any } else { resource.owner() };
         let code = |response: &IncrementalAlterConfigsResponse| {

@@ -157,6 +157,15 @@ impl Client {
     }
 
     pub async fn create_topic(&self, topic: &NewTopic) -> Result<()> {
+        self.send_creation(topic, CreateTopicsRequest::default()).await
+    }
+
+    /// Returns the error that [`Client::create_topic`] would return, and creates nothing.
+    pub async fn validate_topic(&self, topic: &NewTopic) -> Result<()> {
+        self.send_creation(topic, CreateTopicsRequest::default().with_validate_only(true)).await
+    }
+
+    async fn send_creation(&self, topic: &NewTopic, request: CreateTopicsRequest) -> Result<()> {
         let assignments = topic.assignment.iter().zip(0..).map(|(replicas, index)| {
             CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(broker_ids(replicas))
         });
@@ -173,8 +182,7 @@ impl Client {
             let message = "The given topic name '' cannot be represented in a request.";
             return Err(Error::with(codes::INVALID_TOPIC_EXCEPTION, message));
         }
-        let request =
-            CreateTopicsRequest::default().with_topics(vec![creatable]).with_timeout_ms(self.topics_timeout_ms());
+        let request = request.with_topics(vec![creatable]).with_timeout_ms(self.topics_timeout_ms());
         let code = |response: &CreateTopicsResponse| response.topics.first().map_or(codes::NONE, |it| it.error_code);
         let response = self.broker_call("createTopics", To::Controller)?.send_with(&|_| request.clone(), &code).await?;
         check_all(1, response.topics.iter().map(|it| (it.error_code, &it.error_message)))

@@ -3,6 +3,7 @@
 use super::limits::{PARTITIONS_MAX, SEED_BYTES_MAX};
 use super::mask::MaskError;
 use super::omission::Omission;
+use crate::own_command::with_causes;
 use crate::words::bytes;
 use ottla_base::errors::codes;
 use ottla_client::{Error, TopicPartition};
@@ -62,10 +63,7 @@ impl fmt::Display for CopyError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let limit = SEED_BYTES_MAX >> 30;
         match self {
-            Self::Client(error) => {
-                let causes = std::iter::successors(Some(error), |error| error.cause.as_deref());
-                f.write_str(&Vec::from_iter(causes.map(|it| it.message.trim_end().trim_end_matches('.'))).join(": "))
-            }
+            Self::Client(error) => f.write_str(&with_causes(error)),
             Self::Denied { operation, resource } => write!(
                 f,
                 "The permission {operation} on {resource} is missing. Grant it with kafka-acls, or name another user \

@@ -1,11 +1,9 @@
 //! The limits of the broker's seed loader. A copy that exceeded one could not be loaded.
-//!
-//! This crate does not depend on the broker, so a test of the command line compares the two definitions.
 
-pub const SEED_BYTES_MAX: u64 = 16 << 30;
-pub const FILE_BYTES_MAX: usize = 256 << 20;
-pub const PARTITIONS_MAX: usize = 9_000;
-/// What the loader counts for each record and each header, in addition to their bytes.
-pub const OVERHEAD_BYTES: usize = 100;
-/// What the loader counts for each key and value, in addition to their bytes.
-pub const PREFIX_BYTES: usize = 5;
+use ottla_seed_files::{fields, records, text};
+
+pub(super) use records::{OVERHEAD_BYTES, PREFIX_BYTES};
+
+pub(super) const SEED_BYTES_MAX: u64 = records::BYTES_MAX as u64;
+pub(super) const FILE_BYTES_MAX: usize = text::FILE_BYTES_MAX as usize;
+pub(super) const PARTITIONS_MAX: usize = fields::PARTITIONS_MAX as usize;

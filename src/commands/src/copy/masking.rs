@@ -119,6 +119,11 @@ impl Masking {
         self.topics.get_mut(topic).expect("only planned topics are written").tally.records = records as u64;
     }
 
+    /// The size of the records that one call of `mask` should get.
+    pub(super) fn step_bytes(&self) -> usize {
+        pool::step_bytes(self.threads.len())
+    }
+
     /// Masks the records, and passes each to `write` in order, after the index of its topic.
     pub(super) fn mask<'r>(
         &mut self,

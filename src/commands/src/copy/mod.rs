@@ -16,12 +16,12 @@ mod cursor;
 mod directory;
 mod error;
 mod estimate;
-mod fetch;
+pub(crate) mod fetch;
 mod files;
 mod groups;
 mod last;
 mod leaks;
-pub mod limits;
+mod limits;
 mod line;
 mod lookups;
 mod mask;
@@ -49,6 +49,7 @@ mod writer;
 
 pub use omission::Missing;
 pub use options::{Grace, Options, Repartition, Since, Slice, TopicPattern};
+pub(crate) use schemas::is_plausible;
 
 use crate::doctor::text::{option, printable};
 use crate::own_command;
@@ -101,7 +102,7 @@ async fn main(options: &Options) -> ottla_client::Result<u8> {
         () = hung_up => (129, "Interrupted".to_owned()),
         () = interrupt.arrived() => (130, "Interrupted".to_owned()),
         () = terminate.arrived() => (143, "Interrupted".to_owned()),
-        never = progress.show() => match never {},
+        never = crate::progress::show(|elapsed| progress.line(elapsed)) => match never {},
     };
     note(&format!("ottla {NAME}: {}. No seed was written.", why.trim_end_matches('.')));
     Ok(code)
@@ -154,7 +155,8 @@ async fn copy(options: &Options, progress: &Progress) -> Result<()> {
             let records = std::mem::take(&mut written.without_schema);
             unknown_schemas.push(masking::unknown_schemas(&topic.name, records, schemas.is_some()));
         }
-        topic_entries += &describe_topic(topic, &written, schemas.as_ref());
+        let is_masked = masking.as_ref().is_some_and(|it| it.applies_to(&topic.name));
+        topic_entries += &describe_topic(topic, &written, schemas.as_ref(), &seed::source(topic, options, is_masked));
         masking.iter_mut().for_each(|it| it.set_record_count(&topic.name, written.records));
         files.push(leaks::TopicFiles { topic: topic.name.clone(), files: written.files, schemas: known.resolved });
     }
@@ -215,7 +217,7 @@ async fn connect(options: &Options) -> Result<(Client, Option<Schemas>)> {
 }
 
 /// Warns about what a topic's copy is missing, and returns its entry in `seed.yaml`.
-fn describe_topic(topic: &Topic, written: &Written, schemas: Option<&Schemas>) -> String {
+fn describe_topic(topic: &Topic, written: &Written, schemas: Option<&Schemas>, source: &str) -> String {
     let name = &topic.name;
     if written.without_schema > 0 {
         let advice = match schemas {
@@ -239,5 +241,5 @@ fn describe_topic(topic: &Topic, written: &Written, schemas: Option<&Schemas>) -
     if !settings.dropped.is_empty() {
         note(&format!("Dropped settings of topic {name}: {}.", settings.dropped.join(", ")));
     }
-    seed::topic(topic, &settings, &written.files, written.records)
+    seed::topic(topic, &settings, source, &written.files, written.records)
 }

@@ -66,13 +66,17 @@ impl FromStr for Grace {
 /// A Java regular expression for entire topic names.
 #[derive(Clone, Debug)]
 pub struct TopicPattern {
-    pub(super) text: String,
+    pub(crate) text: String,
     pub(super) pattern: Pattern,
 }
 
 impl TopicPattern {
+    pub(crate) fn matches(&self, topic: &str) -> ottla_client::Result<bool> {
+        self.pattern.matches(topic).map_err(|why| ottla_client::Error::kafka(why.to_string()))
+    }
+
     /// Splits `a|b` into its parts. A pattern in which `|` may mean something else stays whole.
-    pub(super) fn alternatives(&self) -> Vec<TopicPattern> {
+    pub(crate) fn alternatives(&self) -> Vec<TopicPattern> {
         let parts =
             self.text.split('|').filter(|it| !it.is_empty()).map(|it| it.parse().ok()).collect::<Option<Vec<_>>>();
         parts.filter(|it| !it.is_empty() && !self.text.contains(['(', '[', '\\'])).unwrap_or_else(|| vec![self.clone()])
@@ -91,7 +95,7 @@ impl FromStr for TopicPattern {
 
 /// A time in milliseconds since 1970. It is never negative, because ListOffsets gives such times other meanings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Since(pub(super) i64);
+pub struct Since(pub(crate) i64);
 
 impl FromStr for Since {
     type Err = &'static str;

@@ -24,6 +24,7 @@ const MISSING_MIN: Duration = Duration::from_secs(3);
 pub(super) struct Topic {
     pub name: String,
     pub settings: SourceSettings,
+    pub replicas: usize,
     pub partitions: Vec<Partition>,
 }
 
@@ -90,7 +91,9 @@ pub(super) async fn topics(client: &Client, patterns: &[TopicPattern]) -> Result
                 return Err(Error::kafka(format!("Cannot read the settings of topic {name}")).caused_by(cause).into());
             }
         };
-        topics.push(Topic { name, settings, partitions });
+        // A partition has more replicas while it is moved.
+        let replicas = described.partitions.iter().map(|it| it.replicas.len()).min().unwrap_or(1);
+        topics.push(Topic { name, settings, replicas, partitions });
     }
     if !denied.is_empty() {
         note(&format!(
@@ -153,15 +156,16 @@ pub(crate) async fn refresh(client: &Client, partitions: impl Iterator<Item = &m
 fn select(all: &[TopicListing], patterns: &[TopicPattern]) -> Result<Vec<String>> {
     let (mut selected, mut skipped) = (BTreeSet::new(), BTreeSet::new());
     // A topic that the user may not describe is invisible, which shows only if nothing else matches in its place.
-    for TopicPattern { text, pattern } in patterns.iter().flat_map(TopicPattern::alternatives) {
+    for pattern in patterns.iter().flat_map(TopicPattern::alternatives) {
+        let text = &pattern.text;
         let mut outcome = Err(CopyError::NoMatch { pattern: text.clone() });
         for topic in all {
-            if !pattern.matches(&topic.name).map_err(|why| Error::kafka(why.to_string()))? {
+            if !pattern.matches(&topic.name)? {
                 continue;
             }
             // Vendors do not flag their internal topics, but a user's topic may have such a name too.
             let looks_internal = ["__", "_confluent"].iter().any(|prefix| topic.name.starts_with(prefix));
-            if is_internal(topic) || (looks_internal && topic.name != text) {
+            if is_internal(topic) || (looks_internal && topic.name != *text) {
                 skipped.insert(&topic.name);
                 outcome = outcome.map_err(|_| CopyError::OnlyInternal { pattern: text.clone() });
             } else {

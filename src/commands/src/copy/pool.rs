@@ -14,6 +14,11 @@ pub(super) fn threads() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }
 
+/// How much input to give to one call of [`map`]. Buffers that are reused soon cause no page faults.
+pub(super) fn step_bytes(threads: usize) -> usize {
+    (threads << 19).min(8 << 20)
+}
+
 /// Starts at most one thread for each of `states`, of which there must be one. `consume` runs on the calling thread
 /// meanwhile, and its first error ends the work.
 pub(super) fn map<S: Send, J: Send, R: Send>(

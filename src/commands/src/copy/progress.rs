@@ -1,16 +1,10 @@
-//! Reports progress and warnings on standard error: in one line on a terminal, and otherwise as a log.
+//! How far a copy has come.
 
-use crate::doctor::text::printable;
 use crate::words::{bytes, counted};
-use ottla_kafka_tools::{err, errln};
-use ottla_net::time::{self, Instant};
 use std::cell::Cell;
-use std::convert::Infallible;
-use std::io::{IsTerminal, stderr};
 use std::time::Duration;
 
-const TERMINAL_INTERVAL: Duration = Duration::from_millis(250);
-const LOG_INTERVAL: Duration = Duration::from_secs(5);
+pub(super) use crate::progress::{clear_line, note};
 
 #[derive(Default)]
 pub(super) struct Progress {
@@ -21,31 +15,13 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// Reports at intervals, even while a broker is not responding.
-    pub(super) async fn show(&self) -> Infallible {
-        let (started, is_terminal) = (Instant::now(), stderr().is_terminal());
-        loop {
-            time::sleep(if is_terminal { TERMINAL_INTERVAL } else { LOG_INTERVAL }).await;
-            let fetched = self.fetched_bytes.get();
-            let rate = bytes((fetched as f64 / started.elapsed().as_secs_f64()) as u64);
-            let state = match self.offsets_done.get().saturating_mul(100).checked_div(self.offsets_total.get()) {
-                Some(percent) => format!("{percent}%, {}", counted(self.records.get(), "record")),
-                None => "Finding the offsets".to_owned(),
-            };
-            clear_line();
-            err!("{state}, {} read, {rate}/s{}", bytes(fetched), if is_terminal { "" } else { "\n" });
-        }
-    }
-}
-
-/// Prints a line that stays on the screen.
-pub(super) fn note(text: &str) {
-    clear_line();
-    errln!("{}", printable(text));
-}
-
-pub(crate) fn clear_line() {
-    if stderr().is_terminal() {
-        err!("\r\x1b[K");
+    pub(super) fn line(&self, elapsed: Duration) -> String {
+        let fetched = self.fetched_bytes.get();
+        let rate = bytes((fetched as f64 / elapsed.as_secs_f64()) as u64);
+        let state = match self.offsets_done.get().saturating_mul(100).checked_div(self.offsets_total.get()) {
+            Some(percent) => format!("{percent}%, {}", counted(self.records.get(), "record")),
+            None => "Finding the offsets".to_owned(),
+        };
+        format!("{state}, {} read, {rate}/s", bytes(fetched))
     }
 }

@@ -4,16 +4,13 @@ use super::catalog::{Version, VersionKey};
 use super::directory::Directory;
 use super::error::Result;
 use super::groups::Groups;
+use super::options::{Options, Slice};
 use super::plan::Topic;
-use super::settings::Settings;
+use super::settings::{Original, Settings};
 use crate::doctor::text::{printable, printable_json};
-use serde_json::Value;
+use ottla_seed_files::truncation::{FIRST_LINE, LAST_LINE, SIZE_PREFIX};
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
-
-/// The broker detects a truncated file by these exact lines, in `seed/truncation.rs`.
-const FIRST_LINE: &str = "# A copy by `ottla copy`. It is complete only with its last line.";
-const LAST_LINE: &str = "# End of the copy.";
-const SIZE_PREFIX: &str = "# Visible ASCII characters in ";
 
 pub(super) fn text(schema_entries: &str, topic_entries: &str, all_groups: &Groups) -> String {
     let usage = "# Start a broker with it: ottla --ephemeral --seed seed.yaml";
@@ -63,7 +60,7 @@ pub(crate) fn schemas(versions: &[(&VersionKey, &Version)], dir: &mut Directory)
     Ok(out)
 }
 
-pub(super) fn topic(topic: &Topic, settings: &Settings, files: &[String], records: usize) -> String {
+pub(super) fn topic(topic: &Topic, settings: &Settings, source: &str, files: &[String], records: usize) -> String {
     let mut out = format!("  - name: {}\n    partitions: {}\n", quoted(&topic.name), topic.partitions.len());
     out.extend(settings.dropped.iter().map(|it| format!("    # Dropped from the source: {}\n", printable(it))));
     if topic.settings.is_assumed {
@@ -71,6 +68,7 @@ pub(super) fn topic(topic: &Topic, settings: &Settings, files: &[String], record
     }
     out += "    config:\n";
     out.extend(settings.config.iter().map(|(key, value)| format!("      {key}: {}\n", quoted(value))));
+    out += source;
     out += "    raw: true\n    keep_offsets: true\n";
     out += &list(
         "offsets",
@@ -80,6 +78,34 @@ pub(super) fn topic(topic: &Topic, settings: &Settings, files: &[String], record
     );
     out += &format!("    record_count: {records}\n");
     out + &list("records_file", files.iter().map(|it| quoted(it)))
+}
+
+/// Formats what `ottla restore` needs to know about the original topic.
+pub(super) fn source(topic: &Topic, options: &Options, is_masked: bool) -> String {
+    let is_sliced = !topic.settings.is_compacted();
+    let selections = [
+        ("--last", is_sliced && matches!(options.slice, Slice::Last(_))),
+        ("--since", is_sliced && matches!(options.slice, Slice::Since(_))),
+        ("--until", is_sliced && options.until.is_some()),
+        ("--partition", topic.partitions.iter().any(|it| !it.is_selected)),
+    ];
+    let selections = selections.into_iter().filter(|(_, applies)| *applies).map(|(name, _)| name.to_owned());
+    let omissions = options.allow_missing.iter().map(|it| format!("--allow-missing {}", it.name()));
+    let partial = Vec::from_iter(selections.chain(omissions));
+    let Original { config, inherited, omitted } = &topic.settings.original;
+    let fields = [
+        ("replicas", json!(topic.replicas), topic.replicas > 0),
+        ("config", json!(config), !topic.settings.is_assumed),
+        ("inherited", json!(inherited), !inherited.is_empty()),
+        ("omitted", json!(omitted), !omitted.is_empty()),
+        ("masked", json!(true), is_masked),
+        ("partial", json!(partial), !partial.is_empty()),
+    ];
+    let lines = fields.iter().filter(|(.., is_needed)| *is_needed);
+    format!(
+        "    source:\n{}",
+        String::from_iter(lines.map(|(name, value, _)| format!("      {name}: {}\n", yaml(value))))
+    )
 }
 
 fn groups(groups: &Groups) -> String {

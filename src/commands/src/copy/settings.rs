@@ -1,6 +1,6 @@
-//! Decides which settings a copied topic has. Pure.
+//! Decides which settings a copied topic has in a seeded broker, and which are noted for `ottla restore`. Pure.
 //!
-//! Invariant: with these settings, one node accepts every copied record and never removes it.
+//! Invariant: with the former, one node accepts every copied record and never removes it.
 
 use ottla_client::Properties;
 use ottla_client::admin::configs::{Entry, Resource};
@@ -27,9 +27,45 @@ const KEPT: [&str; 10] = [
     "segment.",
 ];
 
+/// The brokers' defaults for these decide which records stay, so a restored topic needs them too.
+const NEEDED_DEFAULTS: [&str; 6] =
+    [POLICY, TIMESTAMP_TYPE, "retention.ms", "retention.bytes", "delete.retention.ms", "min.compaction.lag.ms"];
+
+/// What `ottla restore` needs of a topic's settings.
+#[derive(Default)]
+pub(super) struct Original {
+    pub config: Properties,
+    pub inherited: Properties,
+    /// The names of unknown settings, whose values might be secrets.
+    pub omitted: Vec<String>,
+}
+
+impl Original {
+    fn of(resource: &Resource, entries: &[Entry]) -> Original {
+        let mut original = Original::default();
+        for Entry { name, value, source, .. } in entries {
+            // These belong to a reassignment, or to a seed that is being written.
+            if name.ends_with(".throttled.replicas") || name == table::SEEDING.name {
+                continue;
+            }
+            let pair = value.clone().map(|value| (name.clone(), value));
+            if *source != resource.dynamic_source() {
+                original.inherited.extend(pair.filter(|_| NEEDED_DEFAULTS.contains(&name.as_str())));
+            } else if table::find(Scope::Topic, name).is_some() {
+                original.config.extend(pair);
+            } else {
+                original.omitted.push(name.clone());
+            }
+        }
+        original.omitted.sort();
+        original
+    }
+}
+
 /// A topic's settings in the source cluster.
 pub(super) struct SourceSettings {
     own: Properties,
+    pub original: Original,
     /// Whether the user may not read them. The policy is then `delete`, which also accepts records without a key.
     pub is_assumed: bool,
 }
@@ -47,12 +83,21 @@ impl SourceSettings {
                 .iter()
                 .any(|(key, default)| it.name == *key && it.value.as_deref().is_some_and(|it| it != *default))
         };
+        let original = Original::of(resource, &entries);
         let own = entries.into_iter().filter(|it| it.source == resource.dynamic_source() || is_inherited(it));
-        SourceSettings { own: own.map(|it| (it.name, it.value.unwrap_or_default())).collect(), is_assumed: false }
+        SourceSettings {
+            own: own.map(|it| (it.name, it.value.unwrap_or_default())).collect(),
+            original,
+            is_assumed: false,
+        }
     }
 
     pub(crate) fn assumed() -> SourceSettings {
-        SourceSettings { own: Properties::from([(POLICY.to_owned(), "delete".to_owned())]), is_assumed: true }
+        SourceSettings {
+            own: Properties::from([(POLICY.to_owned(), "delete".to_owned())]),
+            original: Original::default(),
+            is_assumed: true,
+        }
     }
 
     pub(crate) fn assume_append_time(&mut self) {
@@ -98,8 +143,12 @@ mod tests {
     use super::*;
 
     fn copied(pairs: &[&str], record_bytes_max: usize) -> Settings {
-        SourceSettings { own: ottla_kafka_tools::properties::of_pairs(pairs), is_assumed: false }
-            .for_copy(record_bytes_max)
+        SourceSettings {
+            own: ottla_kafka_tools::properties::of_pairs(pairs),
+            original: Original::default(),
+            is_assumed: false,
+        }
+        .for_copy(record_bytes_max)
     }
 
     #[test]
@@ -108,6 +157,25 @@ mod tests {
             copied(&["min.insync.replicas=2", "retention.ms=5", "vendor.token=x", "compression.type=lz4"], 0);
         assert_eq!(settings.dropped, ["min.insync.replicas=2", "retention.ms=5", "vendor.token"]);
         assert_eq!([&settings.config["retention.ms"], &settings.config["compression.type"]], ["-1", "lz4"]);
+    }
+
+    #[test]
+    fn a_restore_gets_the_own_settings_and_the_defaults_that_remove_records() {
+        let resource = Resource { kind: ottla_client::admin::configs::Kind::Topic, name: "t".to_owned() };
+        let entry = |name: &str, source| Entry {
+            name: name.to_owned(),
+            value: Some("1".to_owned()),
+            source,
+            sensitive: false,
+            synonyms: Vec::new(),
+        };
+        let own = ["min.insync.replicas", "vendor.token", "leader.replication.throttled.replicas"]
+            .map(|it| entry(it, resource.dynamic_source()));
+        let defaults =
+            ["retention.ms", "segment.ms"].map(|it| entry(it, ottla_client::admin::configs::Source::DEFAULT));
+        let Original { config, inherited, omitted } = Original::of(&resource, &[&own[..], &defaults].concat());
+        assert!(config.keys().eq(["min.insync.replicas"]) && inherited.keys().eq(["retention.ms"]));
+        assert_eq!(omitted, ["vendor.token"]);
     }
 
     #[test]

@@ -16,9 +16,8 @@ use super::writer::{Output, TopicWriter};
 use crate::words::{bytes, some_of};
 use std::mem;
 
-/// The size of the records that one thread masks at a time, and of those that are copied for all threads.
+/// The size of the records that one thread masks at a time.
 const RUN_BYTES: usize = 64 << 10;
-const STEP_BYTES: usize = 8 << 20;
 
 /// Returns the writer of each topic, with its schemas if the search needs them. The slices are final afterwards.
 pub(super) async fn run(
@@ -101,7 +100,7 @@ fn write(
                 runs.push(mem::replace(&mut run, Run::new(topic, &chunk.partition, schemas)));
             }
             // Decompression can make a response much larger than it was.
-            if bytes >= STEP_BYTES {
+            if bytes >= masking.step_bytes() {
                 bytes = 0;
                 masking
                     .mask(mem::take(&mut runs), |topic, it, masked| writers[topic].write(output, it, Some(masked)))?;
@@ -126,7 +125,7 @@ fn apply_observations(topics: &mut [Topic]) {
             some_of(&extended)
         ));
     }
-    for Topic { name, settings, partitions } in topics.iter_mut().filter(|it| it.settings.is_assumed) {
+    for Topic { name, settings, partitions, .. } in topics.iter_mut().filter(|it| it.settings.is_assumed) {
         if partitions.iter().any(|it| it.observed.has_append_time) {
             settings.assume_append_time();
         }

@@ -30,6 +30,8 @@ pub(super) enum Kind {
     OfflineReplica,
     BrokerDown,
     ControllerDown,
+    LostVoter,
+    NotAVoter,
     UnreachableAddress,
     WrongBrokerAtAddress,
     UnresponsiveBroker,
@@ -51,6 +53,7 @@ pub(super) enum Kind {
     MinIsrTooHigh,
     MinIsrTooLow,
     UncleanElection,
+    HotPartition,
     IdleMember,
     /// A diagnosis from Ottla's admin listener, with its id.
     Diagnosis(String),
@@ -66,6 +69,8 @@ impl Kind {
             Kind::OfflineReplica => "offline-replica",
             Kind::BrokerDown => "broker-down",
             Kind::ControllerDown => "controller-down",
+            Kind::LostVoter => "lost-voter",
+            Kind::NotAVoter => "not-a-voter",
             Kind::UnreachableAddress => "unreachable-address",
             Kind::WrongBrokerAtAddress => "wrong-broker-at-address",
             Kind::UnresponsiveBroker => "unresponsive-broker",
@@ -87,6 +92,7 @@ impl Kind {
             Kind::MinIsrTooHigh => "min-isr-too-high",
             Kind::MinIsrTooLow => "min-isr-too-low",
             Kind::UncleanElection => "unclean-election",
+            Kind::HotPartition => "hot-partition",
             Kind::IdleMember => "idle-member",
             Kind::Diagnosis(id) => id,
         }

@@ -2,14 +2,17 @@
 //!
 //! `read` fills a `snapshot`, and records in `gaps` what it could not read. The pure `rules` derive findings from the
 //! snapshot. `diagnoses` adds findings from Ottla's admin listener, and `report` prints them all.
+//! [`can_stop`] is a second command on the same readers.
 //!
 //! Invariants
 //! - Nothing in the cluster changes.
 //! - What could not be checked is reported as a gap, never as healthy.
 
+pub mod can_stop;
 mod diagnoses;
 mod finding;
 mod gaps;
+mod observation;
 mod permission;
 mod read;
 mod report;
@@ -64,8 +67,8 @@ async fn main(options: &Options) -> Result<u8> {
     let snapshot = observe(&config, options, &gaps).await?;
     let mut findings = rules::check(&snapshot);
     for group in rules::undecided_groups(&snapshot) {
-        let why = "Kafka Streams, Kafka Connect and consumers that assign their own partitions may commit only once a \
-                   minute. Use --interval 70";
+        let why = "too few commits or records were seen. Kafka Streams and Kafka Connect, for example, may commit only \
+                   once a minute. Use --interval 70";
         gaps.add("progress", Cause::NotExamined(why), format!("group {group}"));
     }
     if let Some(url) = &options.admin_url {
@@ -91,11 +94,16 @@ async fn observe(config: &Config, options: &Options, gaps: &Gaps) -> Result<Snap
     if let Some(path) = &options.command_config {
         snapshot.tool_options += &format!(" --command-config {}", text::quoted(path));
     }
+    let candidates = rules::skew_candidates(&snapshot);
+    reader.count_recent_writes(&mut snapshot, &candidates).await;
     if rules::needs_second_sample(&snapshot) {
         if options.format == Format::Text {
             errln!("Watching groups and transactions for {} s.", options.interval.as_secs());
         }
         reader.watch(&mut snapshot, options.interval).await;
+        while rules::awaits_commit(&snapshot) && reader.poll_again(&mut snapshot).await {}
+        let positions = rules::positions_without_age(&snapshot);
+        reader.estimate_ages(&mut snapshot, positions).await;
     }
     reader.explain_denials().await;
     Ok(snapshot)

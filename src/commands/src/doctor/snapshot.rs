@@ -1,12 +1,15 @@
 //! The state that was read from the cluster. Plain data. Missing values are unknown, and rules infer nothing from them.
 
 pub(super) use crate::address::AddressFault;
+use ottla_base::ids::Uuid;
 use ottla_client::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 pub(crate) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+/// The period of [`Snapshot::recent_writes`].
+pub(super) const RECENT: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Snapshot {
@@ -30,15 +33,37 @@ pub(super) struct Snapshot {
     /// The groups that only store offsets, and that no member has ever joined.
     pub simple_groups: BTreeSet<String>,
     pub first: Sample,
+    /// The number of records with a recent timestamp, for the partitions of large topics.
+    pub recent_writes: BTreeMap<TopicPartition, i64>,
     /// The second sample. It is taken `interval` after the first, and only if the first shows a suspicious group or
     /// transaction.
     pub second: Option<Sample>,
     pub interval: Duration,
+    pub polls: Polls,
+    /// The age of the oldest unread record, by partition and by committed offset in the second sample.
+    pub ages: BTreeMap<TopicPartition, BTreeMap<i64, Age>>,
 }
 
 impl Snapshot {
     pub(super) fn partitions(&self) -> impl Iterator<Item = (&str, &Topic, &Partition)> {
         self.topics.iter().flat_map(|(name, topic)| topic.partitions.iter().map(move |it| (name.as_str(), topic, it)))
+    }
+
+    pub(super) fn leader_of(&self, partition: &TopicPartition) -> Option<i32> {
+        let all = &self.topics.get(&partition.topic)?.partitions;
+        match all[all.binary_search_by_key(&partition.partition, |it| it.index).ok()?].leader {
+            Leader::Broker(id) => Some(id),
+            Leader::Unlisted | Leader::Offline => None,
+        }
+    }
+
+    pub(super) fn age(&self, partition: &TopicPartition, committed: i64) -> Option<Age> {
+        self.ages.get(partition)?.get(&committed).copied()
+    }
+
+    /// Whether only transaction markers and aborted records are known to follow a committed offset.
+    pub(super) fn has_nothing_unread(&self, partition: &TopicPartition, committed: i64) -> bool {
+        self.age(partition, committed).is_some_and(|age| age.ms == 0)
     }
 
     pub(crate) fn broker_settings(&self) -> impl Iterator<Item = &BrokerSettings> {
@@ -57,6 +82,10 @@ pub(super) struct Quorum {
     pub voter_count: usize,
     /// The voters that do not follow the active controller.
     pub silent: BTreeSet<i32>,
+    /// The directory id of each voter whose node now runs with another directory, and so without a vote.
+    pub replaced: BTreeMap<i32, Uuid>,
+    /// The other running nodes that follow the metadata log without a vote. Most of them are brokers.
+    pub observers: BTreeSet<i32>,
 }
 
 /// Whether the user appears to see everything. Listings silently omit what the user may not describe, so a field is
@@ -81,6 +110,7 @@ pub(super) struct Broker {
 #[derive(Clone, Debug, Default)]
 pub(super) struct BrokerSettings {
     pub has_no_authorizer: bool,
+    pub is_controller: bool,
     pub offsets_replication_factor: Option<usize>,
     pub transactions_replication_factor: Option<usize>,
     pub transaction_timeout_ms_max: Option<i64>,
@@ -184,6 +214,55 @@ impl Offsets {
     pub(crate) fn is_blocked(&self) -> bool {
         self.last_stable < self.high_watermark
     }
+}
+
+/// The offsets of the groups that lagged in the first sample, and of their partitions, over time. Each series has a
+/// value for each of `times`, which is `None` if it could not be read. The first value is that of the first sample.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Polls {
+    pub times: Vec<Duration>,
+    pub committed: BTreeMap<String, BTreeMap<TopicPartition, Vec<Option<i64>>>>,
+    /// The high watermarks.
+    pub ends: BTreeMap<TopicPartition, Vec<Option<i64>>>,
+}
+
+impl Polls {
+    pub(super) fn new(first: &Sample) -> Polls {
+        let end = |partition: &TopicPartition| first.offsets.get(partition).map(|log| log.high_watermark);
+        let mut polls = Polls::default();
+        for (group, offsets) in &first.committed {
+            if offsets.iter().any(|(partition, offset)| end(partition) > Some(*offset)) {
+                let series = || offsets.keys().map(|partition| (partition.clone(), Vec::new()));
+                polls.committed.insert(group.clone(), series().collect());
+                polls.ends.extend(series());
+            }
+        }
+        polls.add(Duration::ZERO, &first.committed, end);
+        polls
+    }
+
+    pub(super) fn add(
+        &mut self,
+        time: Duration,
+        committed: &BTreeMap<String, BTreeMap<TopicPartition, i64>>,
+        end: impl Fn(&TopicPartition) -> Option<i64>,
+    ) {
+        self.times.push(time);
+        for (group, partitions) in &mut self.committed {
+            for (partition, series) in partitions {
+                series.push(committed.get(group).and_then(|offsets| offsets.get(partition)).copied());
+            }
+        }
+        self.ends.iter_mut().for_each(|(partition, series)| series.push(end(partition)));
+    }
+}
+
+/// The age of the oldest unread record. It is 0 only if there is none.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Age {
+    pub ms: i64,
+    /// Whether it comes from timestamps, which producers choose, and not from the leader's clock.
+    pub is_estimate: bool,
 }
 
 /// An open transaction as a partition knows it.

@@ -559,6 +559,11 @@ impl RaftNode {
         i32::try_from(self.raw.raft.term).unwrap_or(i32::MAX)
     }
 
+    /// Syncs the metadata log, so that this node knows after a power failure what is committed now.
+    pub(crate) fn sync_metadata_log(&mut self, now: Now) -> Result<(), RaftError> {
+        self.log.flush(now).map_err(|error| self.fail(error.into()))
+    }
+
     /// Syncs everything for a clean shutdown.
     pub(crate) fn close(&mut self, now: Now) -> Result<(), RaftError> {
         self.check()?;

@@ -83,6 +83,28 @@ fn first_startup_and_early_requests_share_one_group_of_syncs() {
 }
 
 #[test]
+fn a_new_password_is_synced_to_the_metadata_log_before_it_is_published() {
+    use ottla_metadata::requests::{AlterUserScramCredentials, ScramUpsertion};
+    let dir = tempfile::tempdir().unwrap();
+    format(dir.path(), true);
+    let mut core = open(dir.path(), true);
+    bring_up(&mut core);
+    assert!(core.node().log().flushed_offset() < core.node().log().end_offset());
+    let upsertion = ScramUpsertion {
+        user: "node".into(),
+        mechanism: 2,
+        iterations: 4096,
+        salt: vec![1; 16].into(),
+        salted_password: vec![2; 64].into(),
+        keys: None,
+    };
+    let change = AlterUserScramCredentials { upsertions: vec![upsertion], ..Default::default() };
+    submit(&mut core, Request::AlterUserScramCredentials(change)).unwrap();
+    assert!(core.image().scram_credential(2, "node").is_some());
+    assert_eq!(core.node().log().flushed_offset(), core.node().log().end_offset());
+}
+
+#[test]
 fn restart_recovers_the_complete_state() {
     for (dynamic, clean) in [(false, true), (true, true), (false, false), (true, false)] {
         let dir = tempfile::tempdir().unwrap();
@@ -198,7 +220,7 @@ fn decided_and_replayed_state_match_for_random_requests() {
                 topics: vec![topic(&name, 1 + rng.below(4) as i32, 1)],
                 validate_only: false,
             }),
-            2 => Request::DeleteTopics(DeleteTopics { topics: vec![(Some(name), ZERO_UUID)] }),
+            2 => Request::DeleteTopics(DeleteTopics { deleted_by: None, topics: vec![(Some(name), ZERO_UUID)] }),
             3 => Request::CreatePartitions(CreatePartitions {
                 topics: vec![CreatePartitionsTopic { name, count: 1 + rng.below(8) as i32, assignments: None }],
                 validate_only: false,
@@ -265,4 +287,28 @@ fn only_requests_that_exceed_the_batch_size_are_rejected() {
     assert_eq!(create(0..400), Err(ApiError::bare(KafkaError::UnknownServerError)), "10 MB");
     assert!(create(400..410).is_ok());
     assert_eq!(core.image().topics().count(), 10);
+}
+
+#[test]
+fn a_change_of_the_voters_is_audited_when_it_commits_and_not_after_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    format(dir.path(), true);
+    let mut core = open(dir.path(), true);
+    bring_up(&mut core);
+    let mut voter = core.node().voters().get(1).unwrap().clone();
+    voter.endpoints[0].2 = 9094;
+    let alice = ottla_metadata::audit::Requester {
+        principal: "User:alice".into(),
+        address: [10, 0, 0, 7].into(),
+        client_id: String::new(),
+    };
+    assert!(core.change_voters(Some(&alice), &VoterSet::new([voter]), now(2000)).unwrap().is_some());
+    let audited = core.drive(now(2000)).unwrap().audit;
+    let lines = Vec::from_iter(audited.iter().flat_map(|entry| entry.lines()));
+    let change =
+        r#"changed the endpoints of voter 1 from "CONTROLLER://localhost:9093" to "CONTROLLER://localhost:9094""#;
+    assert_eq!(lines, [format!(r#""User:alice" at 10.0.0.7 {change}"#)]);
+    core.close(now(2000)).unwrap();
+    drop(core);
+    assert!(open(dir.path(), true).drive(now(3000)).unwrap().audit.is_empty());
 }

@@ -57,7 +57,8 @@ pub enum GroupRequest {
     OffsetDelete(OffsetDeleteRequest),
     /// DeleteGroups, for the groups that this shard coordinates.
     DeleteGroups(Vec<String>),
-    /// Topics are gone from the metadata image, so their offsets go too. Every shard gets this request.
+    /// Topics are gone from the metadata image, so their offsets go too. Every shard gets this request, also without
+    /// topics when a deletion note has changed.
     TopicsDeleted(Vec<DeletedTopic>),
     /// Triggers a rebalance of this group, for tests. Fails with UNKNOWN_MEMBER_ID if it has no members, and
     /// INCONSISTENT_GROUP_PROTOCOL if it is neither a classic nor a consumer group.

@@ -11,6 +11,8 @@ pub enum TimerKey {
     Expiry,
     /// Another try to delete the offsets of deleted topics.
     RetryTopicDeletion,
+    /// The next step for the offsets of kept topics.
+    KeptOffsets,
     /// The join phase of a classic group.
     Join(Arc<str>),
     /// The wait for more members of a streams group that was empty.
@@ -63,6 +65,8 @@ pub enum AppendCompletion {
     StaticMember(StaticMemberWrite),
     /// The append deletes offsets of these topics.
     TopicsDeleted(Arc<[DeletedTopic]>),
+    /// The append keeps, restores or erases offsets of kept topics.
+    KeptOffsets,
     /// The append fences a member because `timer` has fired. The timer is set again if the log rejects the append.
     Fenced { timer: TimerKey, then: Option<Box<AppendCompletion>> },
     /// A member joins a consumer group with JoinGroup. This timer for its SyncGroup is cancelled if the log rejects the

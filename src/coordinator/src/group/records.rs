@@ -13,6 +13,7 @@ use ottla_record::generated::group::{
     CoordinatorRecordKey, CoordinatorRecordValue, GroupMetadataKey, GroupMetadataValue, OffsetCommitKey,
     OffsetCommitValue,
 };
+use ottla_record::kept_offset::{KeptOffsetKey, KeptOffsetValue};
 
 const OFFSET_COMMIT_VALUE_VERSION: i16 = 4;
 const OFFSET_COMMIT_VALUE_VERSION_WITH_EXPIRY: i16 = 1;
@@ -50,6 +51,7 @@ impl CoordinatorRecord {
         match &self.key {
             Key::LegacyOffsetCommit(key) => (GroupType::Classic, &key.group),
             Key::OffsetCommit(key) => (GroupType::Classic, &key.group),
+            Key::KeptOffset(key) => (GroupType::Classic, &key.group),
             Key::GroupMetadata(key) => (GroupType::Classic, &key.group),
             Key::ConsumerGroupMetadata(key) => (GroupType::Consumer, &key.group_id),
             Key::ConsumerGroupPartitionMetadata(key) => (GroupType::Consumer, &key.group_id),
@@ -115,6 +117,11 @@ pub(crate) fn offset_commit(group: &str, topic: &str, partition: i32, offset: &O
 /// The record that deletes a committed offset.
 pub(crate) fn offset_commit_tombstone(group: &str, topic: &str, partition: i32) -> CoordinatorRecord {
     CoordinatorRecord { key: offset_key(group, topic, partition), value: None }
+}
+
+/// The record of an offset in a kept topic, or its tombstone.
+pub(crate) fn kept_offset(key: KeptOffsetKey, value: Option<KeptOffsetValue>) -> CoordinatorRecord {
+    CoordinatorRecord { key: key.into(), value: value.map(|value| (value.into(), KeptOffsetValue::HIGHEST_VERSION)) }
 }
 
 /// The record of a generation of a classic group.

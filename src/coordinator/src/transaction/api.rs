@@ -3,6 +3,8 @@
 use crate::entries::Marker;
 use crate::runtime::{RequestToken, TransactionResult};
 use ottla_base::errors::KafkaError;
+use ottla_base::ids::Uuid;
+use ottla_metadata::notes::deletions::Outcome;
 use ottla_storage::log::Producer;
 use std::sync::Arc;
 
@@ -46,6 +48,8 @@ pub enum TransactionRequest {
     WithoutWaiting(Arc<str>, Operation),
     /// The result of [`Call::WriteMarkers`], for each of its partitions.
     MarkersWritten(MarkerCall, Vec<KafkaError>),
+    /// The end of [`Call::NoteOutcomes`] for this transactional id. The metadata shows whether it has succeeded.
+    OutcomesNoted(Arc<str>),
     /// The result of [`Call::NewProducerId`].
     NewProducerId(Option<RequestToken>, Result<i64, KafkaError>),
 }
@@ -75,6 +79,8 @@ pub fn partition_errors(response: TransactionResponse, count: usize) -> Vec<Kafk
 #[derive(Clone, Debug)]
 pub enum Call {
     WriteMarkers(MarkerCall),
+    /// Has the controller store how the transaction of this transactional id has ended, for each of these kept topics.
+    NoteOutcomes(Arc<str>, Vec<(Uuid, Outcome)>),
     /// Requests a new producer id. The token identifies the request that waits for it, if any.
     NewProducerId(Option<RequestToken>),
 }

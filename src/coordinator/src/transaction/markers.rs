@@ -17,11 +17,13 @@ pub(super) struct Markers {
     unsent: BTreeSet<TopicPartition>,
     sent: BTreeSet<TopicPartition>,
     backoff_ms: u64,
+    /// Whether the controller is being asked to store the outcome for deleted topics.
+    pub is_noting: bool,
 }
 
 impl Markers {
     pub(super) fn new(partitions: &[TopicPartition]) -> Markers {
-        Markers { unsent: partitions.iter().cloned().collect(), sent: BTreeSet::new(), backoff_ms: 0 }
+        Markers { unsent: partitions.iter().cloned().collect(), sent: BTreeSet::new(), backoff_ms: 0, is_noting: false }
     }
 
     pub(crate) fn are_written(&self) -> bool {
@@ -37,7 +39,7 @@ impl Markers {
         self.unsent.contains(partition) || self.sent.contains(partition)
     }
 
-    /// Takes the markers to send now, by leader. A leaderless partition waits; a deleted one needs no marker.
+    /// Takes the markers to send now, by leader. A leaderless partition waits; a deleted one gets no marker.
     pub(super) fn send(&mut self, image: &MetadataImage) -> BTreeMap<i32, Vec<TopicPartition>> {
         let mut by_leader: BTreeMap<i32, Vec<TopicPartition>> = BTreeMap::new();
         self.unsent.retain(|partition| {

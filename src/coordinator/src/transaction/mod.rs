@@ -9,6 +9,8 @@
 //! - Markers are sent when the record that decides the transaction is committed, however long that takes. A
 //!   development node sends them a little later. Only the record is durable, so a successor sends them in either case.
 //! - Until all its markers are written, nothing else is recorded for a transactional id.
+//! - A transaction that may be open in the log of a kept topic is completed only after the topic's note has its
+//!   outcome. The outcome of a later transaction could otherwise end it when the topic is undeleted.
 //!
 //! Deliberately not here: existence of topics, wire versions, two-phase commit (Kafka 4.4 does not offer it either).
 
@@ -33,11 +35,15 @@ use self::markers::Markers;
 use self::rules::{Rules, Step};
 use super::entries::Marker;
 use super::memory::Held;
-use super::runtime::{Cx, Replay, ReplayEnv, RequestToken, StateMachine, WriteFailure, operation_error};
+use super::runtime::{
+    Cx, Replay, ReplayEnv, RequestToken, StateMachine, TransactionResult, WriteFailure, operation_error,
+};
 use ottla_base::errors::KafkaError;
+use ottla_base::ids::Uuid;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::features::TRANSACTION_VERSION;
 use ottla_metadata::notes::Note;
+use ottla_metadata::notes::deletions::Outcome;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -278,7 +284,48 @@ impl TransactionCoordinator {
                 decided_offset: *offset,
             }));
         }
+        self.note_outcomes(id, cx);
         self.complete_or_retry(id, cx);
+    }
+
+    fn note_outcomes(&mut self, id: &Id, cx: &mut TransactionCx<'_>) {
+        let outcomes = self.missing_outcomes(id, cx.now.wall_ms);
+        if !outcomes.is_empty()
+            && let Some(TransactionEntry { markers: Some(markers), .. }) = self.ids.get_mut(id)
+            && !std::mem::replace(&mut markers.is_noting, true)
+        {
+            cx.call(Call::NoteOutcomes(Arc::clone(id), outcomes));
+        }
+    }
+
+    fn outcomes_noted(&mut self, id: &Id, cx: &mut TransactionCx<'_>) {
+        if let Some(TransactionEntry { markers: Some(markers), .. }) = self.ids.get_mut(id) {
+            markers.is_noting = false;
+            self.complete_or_retry(id, cx);
+        }
+    }
+
+    /// Returns the outcomes that the notes of kept topics need of a decided transaction. That a partition has accepted
+    /// its marker proves nothing, because a new topic may have taken the name.
+    fn missing_outcomes(&self, id: &str, wall_ms: i64) -> Vec<(Uuid, Outcome)> {
+        let Some(TransactionEntry { transaction, .. }) = self.ids.get(id) else { return Vec::new() };
+        let Transaction { state: TransactionState::Prepare(result), producer, client_version, start_ms, .. } =
+            *transaction
+        else {
+            return Vec::new();
+        };
+        let outcome = Outcome {
+            producer_id: producer.id,
+            producer_epoch: producer.epoch,
+            is_commit: result == TransactionResult::Commit,
+            coordinator_epoch: self.epoch,
+            transaction_version: client_version,
+        };
+        let topics = transaction.partitions.chunk_by(|a, b| a.0 == b.0).filter_map(<[_]>::first);
+        let kept = topics.flat_map(|(topic, _)| self.image.needs_outcome(topic, producer.id, start_ms));
+        // A controller of Kafka or of an earlier release neither stores outcomes nor erases expired notes.
+        let is_unexpired = |id: &Uuid| self.image.deletion(*id).is_some_and(|deletion| wall_ms < deletion.expires_ms);
+        kept.filter(is_unexpired).map(|id| (id, outcome)).collect()
     }
 
     fn markers_written(&mut self, call: &MarkerCall, errors: &[KafkaError], cx: &mut TransactionCx<'_>) {
@@ -298,6 +345,7 @@ impl TransactionCoordinator {
             cx.schedule(TimerKey::Transaction(Arc::clone(id)), markers.next_backoff_ms(), ());
         }
         if are_written
+            && self.missing_outcomes(id, cx.now.wall_ms).is_empty()
             && let (Some(known), rules) = self.known_and_rules(id, cx)
             && let TransactionState::Prepare(result) = known.state
         {
@@ -373,6 +421,7 @@ impl StateMachine for TransactionCoordinator {
                 self.operate(token, Parked { id, operation, deadline_ms: 0 }, cx)
             }
             TransactionRequest::MarkersWritten(call, errors) => self.markers_written(&call, &errors, cx),
+            TransactionRequest::OutcomesNoted(id) => self.outcomes_noted(&id, cx),
             TransactionRequest::NewProducerId(waiting, result) => {
                 self.unused_producer_ids.extend(result);
                 if let Some(token) = waiting {

@@ -1,10 +1,12 @@
 //! Tests of how requests wait, of late markers, and of the memory limit. The cluster simulations cover the rest.
 
 use super::*;
+use crate::kept_topics::{self, OLD, RETENTION_MS};
 use crate::memory::Memory;
 use crate::runtime::{Appended, Outcome, Shard, TransactionResult};
 use ottla_base::clock::Now;
 use ottla_base::rng::Rng;
+use ottla_metadata::notes::deletions::DeletionState;
 use ottla_storage::log::Producer;
 
 struct Fixture {
@@ -174,6 +176,49 @@ fn a_successor_completes_a_transaction_whose_markers_were_delayed() {
     f.shard.replay(0, crate::runtime::NO_PRODUCER_ID, prepared, f.now);
     f.run(|shard, now| shard.on_loaded(1, now));
     f.advance(5);
+    assert_eq!(f.state(), TransactionState::Complete(TransactionResult::Commit));
+}
+
+/// A coordinator whose id "a" has just ended a transaction that was open when its topic was deleted.
+fn after_deletion(result: TransactionResult) -> Fixture {
+    let mut f = Fixture::new(TransactionConfig::default());
+    assert_eq!([f.ask("a", INIT), f.ask("a", add(0))], [[producer_response(0, 0)], [DONE]]);
+    let note = kept_topics::deletion(DeletionState::Kept, 0).entry();
+    f.shard.state_mut().on_metadata(&kept_topics::image(&[(OLD, note)], &[]));
+    assert_eq!(f.ask("a", end(result)), [DONE]);
+    f
+}
+
+#[test]
+fn a_transaction_in_a_kept_topic_is_completed_only_when_its_outcome_is_stored() {
+    for result in [TransactionResult::Commit, TransactionResult::Abort] {
+        let mut f = after_deletion(result);
+        let noted = |f: &mut Fixture| {
+            f.run(|shard, now| shard.handle(RequestToken(0), TransactionRequest::OutcomesNoted("a".into()), now))
+        };
+        let calls = f.shard.take_calls();
+        let [Call::NoteOutcomes(_, outcomes)] = &calls[..] else { panic!("{calls:?}") };
+        let [(id, outcome)] = outcomes[..] else { panic!("{outcomes:?}") };
+        assert_eq!((id, outcome.is_commit, outcome.ends(0)), (OLD, result == TransactionResult::Commit, true));
+        f.advance(120_000);
+        assert!(f.shard.take_calls().is_empty(), "one request is under way at a time");
+        noted(&mut f);
+        f.advance(1_000);
+        assert_eq!((f.shard.take_calls().len(), f.state()), (1, TransactionState::Prepare(result)));
+
+        let note = kept_topics::deletion(DeletionState::Kept, 0).entry();
+        f.shard.state_mut().on_metadata(&kept_topics::image(&[(OLD, note), (OLD, outcome.entry())], &[]));
+        noted(&mut f);
+        assert_eq!(f.state(), TransactionState::Complete(result));
+    }
+}
+
+#[test]
+fn an_expired_note_holds_no_transaction_back() {
+    let mut f = after_deletion(TransactionResult::Commit);
+    f.advance(RETENTION_MS - 1_000);
+    assert_eq!(f.state(), TransactionState::Prepare(TransactionResult::Commit));
+    f.advance(1_000);
     assert_eq!(f.state(), TransactionState::Complete(TransactionResult::Commit));
 }
 

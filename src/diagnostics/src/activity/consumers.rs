@@ -8,7 +8,7 @@
 use super::facts::{Entry, Lookup, Read};
 use super::history::{ConnectionId, History};
 use crate::event::Client;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of a partition's most recent lookups that can explain a fetch. It keeps the work linear.
 const CANDIDATES_MAX: usize = 200;
@@ -23,6 +23,42 @@ pub(super) struct Consumer<'a> {
     /// Whether it has started at an offset that its group had committed.
     pub has_resumed: bool,
     pub reads: Vec<&'a Entry<Read>>,
+}
+
+impl<'a> Consumer<'a> {
+    fn identity(&self, read: &Read) -> Identity<'a> {
+        (self.client, self.group, self.group.is_none().then_some(read.connection))
+    }
+}
+
+/// Recognizes a consumer in another topic: by its client, and by its group or else its connection.
+type Identity<'a> = (&'a Client, Option<&'a str>, Option<u64>);
+
+/// The consumers and share groups that have received records of any topic. It is normal that they wait in vain in other
+/// topics, such as those for retries.
+#[derive(Debug, Default)]
+pub(super) struct Busy<'a> {
+    consumers: BTreeSet<Identity<'a>>,
+    share_groups: BTreeSet<&'a str>,
+}
+
+impl<'a> Busy<'a> {
+    pub(super) fn add(&mut self, history: &History<'a>, consumers: &[Consumer<'a>]) {
+        for consumer in consumers {
+            let reads = consumer.reads.iter().filter(|it| !it.fact.offsets.is_empty());
+            self.consumers.extend(reads.map(|it| consumer.identity(&it.fact)));
+        }
+        let shares = history.shares.iter().copied().filter(|it| it.fact.counts.acquired > 0);
+        self.share_groups.extend(shares.map(|it| it.fact.group.as_str()));
+    }
+
+    pub(super) fn has(&self, consumer: &Consumer<'a>) -> bool {
+        consumer.reads.iter().all(|it| self.consumers.contains(&consumer.identity(&it.fact)))
+    }
+
+    pub(super) fn has_share_group(&self, group: &str) -> bool {
+        self.share_groups.contains(group)
+    }
 }
 
 /// Returns the consumers that have fetched since the mark, in the order in which they began. `closed` has the times at

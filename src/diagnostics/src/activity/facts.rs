@@ -17,6 +17,9 @@ pub(super) type Serial = (u64, u64);
 #[serde(default)]
 pub struct Facts {
     pub(super) started_ms: i64,
+    /// Whether a restart has lost facts, and no reset has followed.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_restarted: bool,
     /// Whether a client has connected since startup.
     pub(super) has_connections: bool,
     /// The last mark after which a client called the schema registry.
@@ -30,6 +33,9 @@ pub struct Facts {
     pub(super) connections: Entries<(u64, i64), Connection>,
     pub(super) writes: Entries<Serial, Write>,
     pub(super) reads: Entries<Serial, Read>,
+    /// The offsets that `/control/records` has read on this node, by partition and mark.
+    #[serde(skip_serializing_if = "Table::is_empty")]
+    pub(super) test_reads: Entries<(Partition, i64), Range<i64>>,
     pub(super) shares: Entries<Serial, Share>,
     /// The records of each transaction, by partition and first offset.
     pub(super) transactions: Entries<(Partition, i64), Transaction>,
@@ -210,6 +216,7 @@ impl Facts {
         }
         has_dropped(&self.writes, since)
             || has_dropped(&self.reads, since)
+            || has_dropped(&self.test_reads, since)
             || has_dropped(&self.shares, since)
             || has_dropped(&self.markers, since)
             || has_dropped(&self.commits, since)

@@ -8,13 +8,15 @@ use std::ops::Range;
 /// The position of a node among those that are summarized, and the number of a connection on it.
 pub(super) type ConnectionId = (usize, u64);
 
-/// Everything that is known about one topic. Writes and shares from before the mark are left out.
+/// Everything that is known about one topic. Writes, shares and the reads of tests from before the mark are left out.
 #[derive(Debug, Default)]
 pub(super) struct History<'a> {
     pub writes: Vec<&'a Entry<Write>>,
     /// In the order in which they began.
     pub reads: Vec<(ConnectionId, &'a Entry<Read>)>,
     pub shares: Vec<&'a Entry<Share>>,
+    /// The offsets that the test has read through the test controls, by partition.
+    pub test_reads: BTreeMap<i32, Range<i64>>,
     /// The lookups of each partition, in the order of their times.
     pub lookups: BTreeMap<i32, Vec<(ConnectionId, &'a Lookup, &'a Entry<Client>)>>,
     /// The last known offset of each group and partition.
@@ -39,6 +41,11 @@ impl History<'_> {
     pub(super) fn log(&self, index: i32) -> &Log {
         static EMPTY: Log = Log { written: 0..0, end: 0, open: 0, markers: Vec::new(), aborted: Vec::new() };
         self.logs.get(&index).unwrap_or(&EMPTY)
+    }
+
+    /// Whether a client has tried to read the topic since the mark.
+    pub(super) fn has_consumers(&self, since: i64) -> bool {
+        self.reads.iter().any(|(_, it)| it.mark >= since) || !self.shares.is_empty()
     }
 
     fn note_end(&mut self, index: i32, end: i64) -> &mut Log {
@@ -91,6 +98,9 @@ pub(super) fn by_topic(nodes: &[Facts], since: i64) -> Histories<'_> {
             let history = of(&mut all, &entry.fact.partition);
             history.note_end(entry.fact.partition.index, entry.fact.counts.offsets.end);
             history.shares.push(entry);
+        }
+        for ((partition, _), entry) in facts.test_reads.iter().filter(|(_, it)| it.mark >= since) {
+            widen(of(&mut all, partition).test_reads.entry(partition.index).or_default(), &entry.fact);
         }
         for (lookup, entry) in facts.lookups.iter() {
             let lookups = of(&mut all, &lookup.partition).lookups.entry(lookup.partition.index).or_default();

@@ -24,6 +24,7 @@ pub(super) enum Kind {
     NoCommit,
     Repeated,
     Uncommitted,
+    AfterTest,
 }
 
 impl Kind {
@@ -65,11 +66,19 @@ fn ranked(mut notes: Vec<Note>) -> Vec<Note> {
 fn unread(topic: &str, view: &View<'_>) -> Option<Note> {
     let history = view.history;
     let count = records(Some(view.unread.values().sum()).filter(|count| *count > 0)?);
-    if history.reads.iter().any(|(_, it)| it.mark >= view.since) || !history.shares.is_empty() {
+    if history.has_consumers(view.since) {
         return Some((
             Kind::PartlyUnread,
             format!("Nobody read {count} in {}.", partitions(view.unread.keys().copied())),
         ));
+    } else if !history.test_reads.is_empty() {
+        // A test skips the seeded records, so only later ones are worth a note.
+        let later = history.test_reads.iter().map(|(index, read)| {
+            let log = history.log(*index);
+            log.valid(&(read.end.max(log.written.start)..log.written.end))
+        });
+        let count = records(Some(later.sum()).filter(|count| *count > 0)?);
+        return Some((Kind::AfterTest, format!("The test did not read the last {count}.")));
     }
     // A test needs only some of the seeded topics, and Kafka Streams reads a changelog only to restore its state.
     let is_expected = history.writes.iter().all(|it| it.fact.client.is_none()) || topic.ends_with("-changelog");
@@ -77,11 +86,12 @@ fn unread(topic: &str, view: &View<'_>) -> Option<Note> {
 }
 
 fn no_writer(view: &View<'_>) -> Option<Note> {
-    let mut reads = view.consumers.iter().flat_map(|it| &it.reads).map(|it| &it.fact);
     let is_empty = view.history.writes.is_empty()
-        && reads.clone().all(|it| it.log.is_empty())
+        && view.consumers.iter().flat_map(|it| &it.reads).all(|it| it.fact.log.is_empty())
         && view.share_groups.values().all(|it| it.acquired == 0);
-    let is_awaited = reads.any(|it| !it.is_continued) || !view.share_groups.is_empty();
+    let waiting = view.consumers.iter().filter(|it| !view.busy.has(it));
+    let is_awaited = waiting.flat_map(|it| &it.reads).any(|it| !it.fact.is_continued)
+        || view.share_groups.keys().any(|group| !view.busy.has_share_group(group));
     (is_empty && is_awaited).then(|| (Kind::NoWriter, "A consumer waited, but nobody wrote to this topic.".to_owned()))
 }
 
@@ -96,7 +106,11 @@ fn open_transaction(view: &View<'_>) -> Option<Note> {
     (count > 0).then(|| (Kind::OpenTransaction, format!("A transaction with {} is still open.", records(count))))
 }
 
-fn started_at_end(view: &View<'_>, consumer: &Consumer<'_>) -> Option<Note> {
+fn started_at_end<'a>(view: &View<'a>, consumer: &Consumer<'a>) -> Option<Note> {
+    // Its group has read the records of earlier tests, and this test uses another of its topics.
+    if consumer.has_resumed && view.history.writes.is_empty() && view.busy.has(consumer) {
+        return None;
+    }
     let starts = consumer.reads.iter().map(|it| &it.fact).filter(|it| !it.is_continued);
     let earlier = BTreeMap::from_iter(starts.map(|it| (it.partition.index, it.log.start..it.offsets.start)));
     let count: i64 = earlier.iter().map(|(index, offsets)| view.history.log(*index).valid(offsets)).sum();

@@ -2,13 +2,14 @@
 //!
 //! The lock order is: the list of tallies, a tally, the unfinished transactions, the facts, an open transaction.
 
-use super::facts::{Entry, Facts, Lookup, Marker, Partition, Place, Role, ShareCounts, Transaction};
+use super::facts::{Entry, Facts, Lookup, Marker, Partition, Place, Role, ShareCounts, Transaction, widen};
 use super::joins::{self, JoinStep};
 use super::tally::{Append, Budget, Delivery, OpenTransaction, Tally};
 use crate::event::Client;
 use crate::table::Table;
 use ottla_base::sync::lock;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -53,6 +54,21 @@ impl Recorder {
         let tally = Arc::new(Mutex::new(Tally::new(number, connection, client, facts.mark, Arc::clone(&self.budget))));
         tallies.insert(number, Arc::clone(&tally));
         Tracker { recorder: Arc::clone(self), number, tally }
+    }
+
+    /// Notes that the node has run before, during the time that a report without a mark covers.
+    pub fn on_restart(&self) {
+        lock(&self.facts).has_restarted = true;
+    }
+
+    /// Notes the offsets that a test has read through the test controls.
+    pub fn on_test_read<'a>(&self, partitions: impl Iterator<Item = (Place<'a>, Range<i64>)>, now_ms: i64) {
+        let mut facts = lock(&self.facts);
+        let mark = facts.mark;
+        for (place, offsets) in partitions {
+            let entry = facts.test_reads.entry((place.into(), mark), || Entry { mark, time_ms: now_ms, fact: 0..0 });
+            widen(&mut entry.fact, &offsets);
+        }
     }
 
     pub fn on_topic_missing(&self, topic: &str, client_id: &str, now_ms: i64) {

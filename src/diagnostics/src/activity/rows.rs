@@ -1,6 +1,6 @@
 //! The writers, readers and groups of one topic. Their fields are the documented JSON.
 
-use super::consumers::Consumer;
+use super::consumers::{Busy, Consumer};
 use super::facts::{Entry, ShareCounts, Write, widen};
 use super::history::{History, merged};
 use super::words::{by_partition, client_name, partitions, quoted, records, shown};
@@ -13,6 +13,8 @@ use std::ops::Range;
 
 /// The maximum length of each list of a topic.
 const ROWS_MAX: usize = 50;
+/// The client id of what a broker writes or reads itself.
+const BROKER_CLIENT: &str = "ottla";
 const DAY_MS: i64 = 86_400_000;
 /// As seconds, these timestamps are the years 2001 to 2286. As milliseconds, they are early in 1970.
 pub(super) const LIKE_SECONDS: Range<i64> = 1_000_000_000..10_000_000_000;
@@ -89,6 +91,7 @@ pub(super) struct View<'a> {
     pub since: i64,
     pub ids: ClientIds,
     pub consumers: Vec<Consumer<'a>>,
+    pub busy: &'a Busy<'a>,
     /// The consumer groups that have read or committed.
     pub groups: BTreeSet<&'a str>,
     pub share_groups: BTreeMap<&'a str, ShareCounts>,
@@ -139,6 +142,7 @@ impl<'a> View<'a> {
     pub(super) fn new(
         history: &'a History<'a>,
         mut consumers: Vec<Consumer<'a>>,
+        busy: &'a Busy<'a>,
         since: i64,
         ids: ClientIds,
         may_see_group: impl Fn(&str) -> bool,
@@ -151,7 +155,16 @@ impl<'a> View<'a> {
         let mut share_groups = BTreeMap::<_, ShareCounts>::new();
         history.shares.iter().for_each(|it| share_groups.entry(&*it.fact.group).or_default().add(&it.fact.counts));
         share_groups.retain(|group, _| may_see_group(group));
-        View { history, since, ids, consumers, groups, share_groups, unread: unread(history) }
+        View { history, since, ids, consumers, busy, groups, share_groups, unread: unread(history, since) }
+    }
+
+    /// Whether nothing has happened, except that consumers have waited here while they received records elsewhere.
+    pub(super) fn is_idle(&self) -> bool {
+        self.history.writes.is_empty()
+            && self.history.test_reads.is_empty()
+            && self.history.has_consumers(self.since)
+            && self.consumers.iter().all(|it| self.records_of(it) == 0 && self.busy.has(it))
+            && self.share_groups.iter().all(|(group, it)| it.acquired == 0 && self.busy.has_share_group(group))
     }
 
     /// Returns the counts and rows of the topic.
@@ -165,13 +178,14 @@ impl<'a> View<'a> {
         let writers = Vec::from_iter(writes.iter().map(|(client, writes)| self.writer(*client, writes)));
         let logs = self.history.logs.values();
         let share_groups = self.share_groups.iter().map(|(group, counts)| share_group(group, counts));
+        let readers = self.consumers.iter().map(|it| self.reader(it)).chain(self.share_readers());
         Topic {
             // The writers may add up to less, because they leave out requests that were never acknowledged.
             written: logs.clone().map(|log| log.records(&log.written)).sum(),
             unread: self.unread.values().sum(),
             aborted: logs.map(|log| log.aborted(&log.written)).sum(),
             writers,
-            readers: self.consumers.iter().map(|it| self.reader(it)).chain(self.share_readers()).collect(),
+            readers: readers.chain(self.test_reader()).collect(),
             groups: self.groups.iter().map(|group| self.group(group)).chain(share_groups).collect(),
             ..Topic::default()
         }
@@ -201,7 +215,7 @@ impl<'a> View<'a> {
         if let Some(days) = ages.max().filter(|days| *days > 0) {
             text += &format!(", with timestamps up to {} old", counted(days, "day"));
         }
-        let client = client.map_or("ottla", |id| shown(self.ids, id).unwrap_or_default()).to_owned();
+        let client = client.map_or(BROKER_CLIENT, |id| shown(self.ids, id).unwrap_or_default()).to_owned();
         Writer { client, records: count, partitions: written.into_keys().collect(), text }
     }
 
@@ -212,7 +226,13 @@ impl<'a> View<'a> {
         }
         let id = &*consumer.client.id;
         let id = if consumer.group.is_some() { Some(id) } else { shown(self.ids, id) };
-        reader(id, consumer.group, self.records_of(consumer), &offsets)
+        reader(&client_name(id), id, consumer.group, self.records_of(consumer), &offsets)
+    }
+
+    fn test_reader(&self) -> Option<Reader> {
+        let offsets = &self.history.test_reads;
+        let count = offsets.iter().map(|(index, it)| self.history.log(*index).valid(it)).sum();
+        (!offsets.is_empty()).then(|| reader("the test", Some(BROKER_CLIENT), None, count, offsets))
     }
 
     fn share_readers(&self) -> impl Iterator<Item = Reader> {
@@ -226,9 +246,9 @@ impl<'a> View<'a> {
                 widen(offsets.entry(fact.partition.index).or_default(), &fact.counts.offsets);
             }
         }
-        readers
-            .into_iter()
-            .map(|((group, client), (count, offsets))| reader(Some(client), Some(group), count, &offsets))
+        readers.into_iter().map(|((group, client), (count, offsets))| {
+            reader(&client_name(Some(client)), Some(client), Some(group), count, &offsets)
+        })
     }
 
     fn group(&self, group: &str) -> Group {
@@ -253,9 +273,15 @@ fn group_in(client_id: &str) -> Option<&str> {
     Some(client_id.strip_prefix("consumer-")?.rsplit_once('-')?.0).filter(|group| *group != "null")
 }
 
-fn reader(client: Option<&str>, group: Option<&str>, count: i64, offsets: &BTreeMap<i32, Range<i64>>) -> Reader {
+fn reader(
+    name: &str,
+    client: Option<&str>,
+    group: Option<&str>,
+    count: i64,
+    offsets: &BTreeMap<i32, Range<i64>>,
+) -> Reader {
     let of_group = group.map(|group| format!(" of group {}", quoted(group))).unwrap_or_default();
-    let mut text = format!("{}{of_group} read {}", client_name(client), records(count));
+    let mut text = format!("{name}{of_group} read {}", records(count));
     let (idle, read): (Vec<_>, Vec<_>) = offsets.iter().partition(|(_, it)| count > 0 && it.is_empty());
     if !read.is_empty() {
         let starts = read.into_iter().map(|(index, it)| (*index, it.start.to_string()));
@@ -281,11 +307,17 @@ fn share_group(group: &str, counts: &ShareCounts) -> Group {
     Group { group: group.to_owned(), kind: "share", partitions: Vec::new(), text }
 }
 
-fn unread(history: &History<'_>) -> BTreeMap<i32, i64> {
+fn unread(history: &History<'_>, since: i64) -> BTreeMap<i32, i64> {
     let reads = history.reads.iter().map(|(_, it)| (it.fact.partition.index, &it.fact.offsets));
     let shares = history.shares.iter().map(|it| (it.fact.partition.index, &it.fact.counts.offsets));
+    // A test that checks a topic must not hide what the topic's consumers have missed.
+    let has_consumers = history.has_consumers(since);
+    let of_test = history.test_reads.iter().filter(|_| !has_consumers).map(|(index, offsets)| (*index, offsets));
     let mut fetched = BTreeMap::<_, Vec<_>>::new();
-    reads.chain(shares).for_each(|(index, offsets)| fetched.entry(index).or_default().push(offsets.clone()));
+    reads
+        .chain(shares)
+        .chain(of_test)
+        .for_each(|(index, offsets)| fetched.entry(index).or_default().push(offsets.clone()));
     let counts = history.logs.iter().map(|(index, log)| {
         let fetched = merged(fetched.remove(index).unwrap_or_default());
         let read = fetched.iter().map(|it| log.valid(&(it.start.max(log.written.start)..it.end.min(log.written.end))));

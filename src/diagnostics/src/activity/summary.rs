@@ -1,5 +1,6 @@
 //! Builds the report of a cluster from the facts of its nodes.
 
+use super::consumers::Busy;
 use super::facts::{Entry, Facts, Role};
 use super::history::{self, History};
 use super::notes::{self, Kind, Note};
@@ -44,6 +45,8 @@ struct Candidate {
     topic: Topic,
     notes: Vec<Note>,
     time_ms: i64,
+    /// An idle topic is left out of the text, unless there is no other.
+    is_idle: bool,
 }
 
 pub fn summarize(nodes: &[Facts], scope: Scope, may_see: &dyn Fn(Visible<'_>) -> bool) -> Report {
@@ -55,8 +58,10 @@ pub fn summarize(nodes: &[Facts], scope: Scope, may_see: &dyn Fn(Visible<'_>) ->
     } else if may_see(Visible::Clients) {
         notes.extend(of_clients(nodes, scope.since, may_see));
     }
-    let mut topics = ranked(candidates);
-    let text = screen::text(&notes, &topics);
+    let (idle, others): (Vec<_>, Vec<_>) = candidates.into_iter().partition(|it| it.is_idle);
+    let (idle, mut topics) = (ranked(idle), ranked(others));
+    let text = screen::text(&notes, if topics.is_empty() { &idle } else { &topics });
+    topics.extend(idle);
     let more = topics.len().saturating_sub(TOPICS_MAX);
     topics.truncate(TOPICS_MAX);
     topics.iter_mut().for_each(Topic::truncate);
@@ -72,7 +77,7 @@ fn gap(nodes: &[Facts], Scope { since, coverage }: Scope) -> Option<&'static str
         Some("Not every broker has reported")
     } else if nodes.iter().any(|it| it.mark < since) {
         Some("Not every broker knows this mark")
-    } else if nodes.iter().any(|it| first_ms.is_some_and(|ms| ms < it.started_ms)) {
+    } else if nodes.iter().any(|it| (since == 0 && it.has_restarted) || first_ms.is_some_and(|ms| ms < it.started_ms)) {
         Some("A broker has started or restarted in the meantime")
     } else {
         nodes.iter().any(|it| it.has_dropped(since)).then_some("There was more activity than a broker keeps")
@@ -87,15 +92,18 @@ fn candidates(nodes: &[Facts], since: i64, may_see: &dyn Fn(Visible<'_>) -> bool
     let histories = history::by_topic(nodes, since);
     let ids = if may_see(Visible::ClientIds) { ClientIds::All } else { ClientIds::OfGroups };
     let mut candidates = Vec::new();
-    for (key @ (name, _), history) in &histories {
+    let consumers = Vec::from_iter(histories.values().map(|history| consumers::of(history, &closed, since)));
+    let mut busy = Busy::default();
+    histories.values().zip(&consumers).for_each(|(history, consumers)| busy.add(history, consumers));
+    for ((key @ (name, _), history), consumers) in histories.iter().zip(consumers) {
         let state = if existing.contains_key(key) { State::Exists } else { State::Deleted };
         let Some(time_ms) = last_use(history, state, since).filter(|_| may_see(Visible::Topic(name))) else { continue };
-        let view =
-            View::new(history, consumers::of(history, &closed, since), since, ids, |it| may_see(Visible::Group(it)));
+        let view = View::new(history, consumers, &busy, since, ids, |it| may_see(Visible::Group(it)));
         let used = history.logs.keys().last().map_or(0, |index| index.unsigned_abs() as usize + 1);
         let partitions = existing.get(key).copied().unwrap_or(used);
         let topic = Topic { topic: (*name).to_owned(), partitions, state, ..view.rows() };
-        candidates.push(Candidate { topic, notes: notes::of(name, &view), time_ms });
+        let notes = notes::of(name, &view);
+        candidates.push(Candidate { topic, is_idle: notes.is_empty() && view.is_idle(), notes, time_ms });
     }
     // Clients also ask for a topic just before it is created, and after it was deleted.
     let mut known = BTreeSet::from_iter(existing.keys().chain(histories.keys()).map(|(name, _)| *name));
@@ -104,7 +112,7 @@ fn candidates(nodes: &[Facts], since: i64, may_see: &dyn Fn(Visible<'_>) -> bool
             let who = capitalized(client_name(shown(ids, &entry.fact)));
             let notes = vec![(Kind::Missing, format!("{who} asked for this topic."))];
             let topic = Topic { topic: name.clone(), ..Topic::default() };
-            candidates.push(Candidate { topic, notes, time_ms: entry.time_ms });
+            candidates.push(Candidate { topic, notes, time_ms: entry.time_ms, is_idle: false });
         }
     }
     candidates

@@ -422,3 +422,46 @@ fn dropped_lookups_make_the_report_incomplete() {
     (0..=ENTRIES_MAX as i32).for_each(|index| cluster.look_up("g", at("t", index)));
     cluster.expect(0, &["incomplete"]);
 }
+
+#[test]
+fn a_restart_of_all_nodes_is_disclosed_until_a_mark_or_a_reset() {
+    let cluster = Cluster::new();
+    cluster.nodes.iter().for_each(|node| node.on_restart());
+    let mark = cluster.mark();
+    cluster.write(at("t", 0), 5..6, None);
+    let text = cluster.text(0);
+    assert!(text.starts_with("A broker has started or restarted") && !text.contains("Nobody"), "{text}");
+    cluster.expect(mark, &["Nobody read this topic."]);
+    cluster.nodes.iter().for_each(|node| node.forget());
+    cluster.write(at("t", 0), 0..1, None);
+    cluster.expect(0, &["Nobody read this topic."]);
+}
+
+#[test]
+fn the_test_counts_as_a_reader_but_does_not_hide_what_consumers_missed() {
+    let (cluster, place) = (Cluster::new(), at("t", 0));
+    cluster.write(place, 0..3, None);
+    cluster.nodes[1].on_test_read([(place, 1..3)].into_iter(), cluster.tick());
+    cluster.expect(0, &["3 records written, 1 unread\n    client", "the test read 2 records from offset 1"]);
+    cluster.write(place, 3..5, None);
+    cluster.expect(0, &["! The test did not read the last 2 records."]);
+    cluster.fetch(&cluster.connect(0), place, 0..1);
+    cluster.expect(0, &["! Nobody read 4 records in partition 0."]);
+}
+
+#[test]
+fn an_idle_topic_is_omitted_unless_a_consumer_got_nothing_at_all() {
+    let (cluster, orders, retries) = (Cluster::new(), at("orders", 0), at("retries", 0));
+    cluster.write(orders, 0..1, None);
+    // The partitions have different leaders.
+    for (node, place, offsets) in [(0, orders, 0..1), (1, retries, 0..0)] {
+        cluster.look_up("billing", place);
+        cluster.fetch(&cluster.connect(node), place, offsets);
+    }
+    let report = cluster.report(Scope { since: 0, coverage: Coverage::AllBrokers }, &|_| true);
+    assert!(report.text.contains("never committed") && !report.text.contains("retries"), "{}", report.text);
+    assert_eq!(serde_json::json!(report)["topics"][1]["topic"], "retries");
+    cluster.look_up("audit", retries);
+    cluster.fetch(&cluster.connect(1), retries, 0..0);
+    cluster.expect(0, &["! A consumer waited, but nobody wrote to this topic."]);
+}

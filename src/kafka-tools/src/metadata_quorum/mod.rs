@@ -1,6 +1,7 @@
 //! `kafka-metadata-quorum`: the state of the controllers' quorum, and changes of its voters.
 
 mod describe;
+mod node_login;
 mod voters;
 
 use crate::argparse::{self, Given};
@@ -19,7 +20,10 @@ async fn execute(given: &Given) -> Outcome {
     if let Some(missing) = file.filter(|file| !Path::new(file).exists()) {
         return Err(Failure::said(format!("Properties file {missing} does not exist.")));
     }
-    let properties = with_bootstrap(properties::load_if(file)?, given)?;
+    let mut properties = with_bootstrap(properties::load_if(file)?, given)?;
+    if given.command() == "add-controller" {
+        node_login::add_to(&mut properties);
+    }
     let client = connect::admin(properties.clone()).await?;
     match given.command() {
         "describe" => describe::run(&client, given).await,

@@ -63,7 +63,7 @@ fn endpoints(config: &Properties) -> Outcome<Vec<VoterEndpoint>> {
     jdk::split(names, ',').into_iter().map(str::to_uppercase).map(endpoint).collect()
 }
 
-fn listeners(config: &Properties, key: &str) -> Result<Vec<Endpoint>, Exception> {
+pub(super) fn listeners(config: &Properties, key: &str) -> Result<Vec<Endpoint>, Exception> {
     let list = config.get(key).map_or("", String::as_str).split(',').map(str::trim);
     let uris: Vec<String> = list.filter(|uri| !uri.is_empty()).map(str::to_owned).collect();
     // Map every listener to PLAINTEXT, because only names and addresses matter here.

@@ -194,17 +194,18 @@ impl Authorizer {
         if self.allows_if_no_acl && !has_entries { all } else { allowed & !denied }
     }
 
-    /// Whether there is any topic that the principal may write to (`Authorizer.authorizeByResourceType`).
-    pub fn may_write_some_topic(&self, principal: &Principal, address: IpAddr) -> bool {
+    /// Whether there is any topic on which the principal has `operation` (`Authorizer.authorizeByResourceType`).
+    /// As in Kafka, an operation that another one implies does not count.
+    pub fn allows_on_some_topic(&self, principal: &Principal, address: IpAddr, operation: Operation) -> bool {
         // As in Kafka, authorize a placeholder topic to detect super users and allow-by-default.
-        if self.decide(principal, address, Operation::Write, Resource::Topic("hardcode")).allows() {
+        if self.decide(principal, address, operation, Resource::Topic("hardcode")).allows() {
             return true;
         }
         let topics = &self.patterns[ResourceType::Topic as usize];
         let has = |entries: &Entries, permission: Permission| {
             entries.of(principal, address).any(|record| {
                 record.permission_type == permission.code()
-                    && [Operation::Write, Operation::All].contains(&Operation::from_code(record.operation))
+                    && [operation, Operation::All].contains(&Operation::from_code(record.operation))
             })
         };
         let is_open = |(name, entries): (&String, &Entries)| {

@@ -81,6 +81,10 @@ pub fn read_cached_at(_: &File, _: &mut [u8], _: u64) -> io::Result<Option<usize
     Ok(None)
 }
 
+pub fn cache(_: &File, _: u64, _: usize) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 /// Joins small parts, because Windows has no vectored write for cached files.
 pub fn write_all_at(file: &File, parts: &[IoSlice<'_>], mut offset: u64) -> io::Result<()> {
     const JOINED_BYTES_MAX: usize = 256 << 10;

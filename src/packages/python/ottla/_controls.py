@@ -7,10 +7,10 @@ import json
 import threading
 from collections.abc import Iterable
 from contextlib import AbstractContextManager, closing, suppress
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any
 
-from ._records import Headers, Produced, Record, header_pairs, record_of, value_fields
+from ._records import Headers, Produced, Record, epoch_milliseconds, header_pairs, record_of, value_fields
 
 _TIMEOUT_SECONDS = 120
 # The longest timeout that the broker accepts for `wait` and `records`.
@@ -88,16 +88,20 @@ class Controls:
         key: object = None,
         headers: Headers | None = None,
         partition: int | None = None,
+        timestamp: datetime | int | None = None,
     ) -> Produced:
         """Writes a record, and creates a missing topic if a producer would. A `value` of None is a tombstone.
 
         Bytes are written as they are, a string as UTF-8, and anything else as JSON. If the subject TOPIC-key or
         TOPIC-value exists, JSON is encoded with its latest schema. So is a string that contains JSON, or that the
         schema accepts as a string. Other text is written as it is.
+
+        `timestamp` is a datetime or milliseconds since 1970, and by default the broker's time.
         """
         fields = {"headers": header_pairs(headers), **value_fields("key", key), **value_fields("value", value)}
+        place = {"topic": topic, "partition": partition, "timestamp": epoch_milliseconds(timestamp)}
         with self._produce_lock:
-            answer = self._post("produce", topic=topic, partition=partition, create=True, retry=True, **fields)
+            answer = self._post("produce", create=True, retry=True, **place, **fields)
         return Produced(answer["partition"], answer["offset"])
 
     def fault(

@@ -6,7 +6,7 @@ import base64
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, is_dataclass
-from datetime import date, time
+from datetime import date, datetime, time
 from decimal import Decimal
 from enum import Enum
 from functools import cached_property
@@ -45,7 +45,7 @@ class Record:
         """The value as its schema decodes it, or else a JSON object or array, or else text, or else bytes.
 
         A number with more digits than a float can hold is a Decimal. Raises ValueError if the bytes do not match the
-        schema that they name.
+        schema that they name, or name none although the subject TOPIC-value exists.
         """
         return self._decode("value", self._value)
 
@@ -64,6 +64,15 @@ class Record:
     @property
     def value_text(self) -> str | None:
         return _text(self.value_bytes)
+
+    @property
+    def key_schema_id(self) -> int | None:
+        return self._key.get("schema_id") if self._key else None
+
+    @property
+    def value_schema_id(self) -> int | None:
+        """The id of the registered schema that the value was written with, if there is one."""
+        return self._value.get("schema_id") if self._value else None
 
     @property
     def headers(self) -> dict[str, str | None]:
@@ -114,6 +123,13 @@ def header_pairs(headers: Headers | None) -> list[tuple[str, object]] | None:
         return None
     pairs = headers.items() if isinstance(headers, Mapping) else headers
     return [(name, {"base64": base64.b64encode(it).decode()} if isinstance(it, bytes) else it) for name, it in pairs]
+
+
+def epoch_milliseconds(timestamp: datetime | int | None) -> int | None:
+    if not isinstance(timestamp, datetime):
+        return timestamp
+    # The milliseconds do not pass through a float, which could round them down.
+    return int(timestamp.replace(microsecond=0).timestamp()) * 1000 + timestamp.microsecond // 1000
 
 
 def _json(value: object, field: str) -> str:

@@ -92,6 +92,11 @@ impl NewRecord {
         NewRecord(self.0.with("partition", partition))
     }
 
+    /// Sets the timestamp, in milliseconds since 1970. By default it is the broker's time.
+    pub fn timestamp(self, timestamp: i64) -> NewRecord {
+        NewRecord(self.0.with("timestamp", timestamp))
+    }
+
     pub(crate) fn into_body(self, topic: &str) -> Value {
         self.0.with("create", true).with("retry", true).into_json(topic)
     }

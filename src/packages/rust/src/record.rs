@@ -44,7 +44,8 @@ impl Record {
     /// The decoded value: JSON, also from Avro, Protobuf or JSON Schema, or else a string. A tombstone is `Null`.
     /// A number that [`Value`] would round is a string.
     ///
-    /// Returns an error if the value's schema cannot decode it, or if it has no schema and is not UTF-8.
+    /// Returns an error if the value's schema cannot decode it. So it does for a value without a schema id, if the
+    /// subject `TOPIC-value` exists or the value is not UTF-8.
     pub fn value(&self) -> Result<Value> {
         self.decode("value", self.value.as_ref())
     }
@@ -59,9 +60,15 @@ impl Record {
         Some(&self.value.as_ref()?.bytes)
     }
 
-    /// The text of the decoded value, to deserialize into your own type. `None` if it is not JSON.
+    /// The text of the decoded value, to deserialize into your own type. `None` if it is not JSON, or if
+    /// [`Record::value`] returns an error.
     pub fn value_json(&self) -> Option<&str> {
         self.value.as_ref()?.json.as_deref()
+    }
+
+    /// The id of the registered schema that the value was written with, if there is one.
+    pub fn value_schema_id(&self) -> Option<i32> {
+        self.value.as_ref()?.schema_id
     }
 
     /// As [`Record::value`], for the key.
@@ -82,6 +89,11 @@ impl Record {
     /// As [`Record::value_json`], for the key.
     pub fn key_json(&self) -> Option<&str> {
         self.key.as_ref()?.json.as_deref()
+    }
+
+    /// As [`Record::value_schema_id`], for the key.
+    pub fn key_schema_id(&self) -> Option<i32> {
+        self.key.as_ref()?.schema_id
     }
 
     /// The last header with this name as text. `None` if it is missing or null.
@@ -125,6 +137,7 @@ impl Record {
 struct Data {
     bytes: Vec<u8>,
     json: Option<String>,
+    schema_id: Option<i32>,
     decode_error: Option<String>,
 }
 
@@ -137,7 +150,8 @@ impl Data {
         }
         let bytes = data["base64"].as_str().and_then(|text| BASE64_STANDARD.decode(text).ok()).ok_or(InvalidBase64)?;
         let text = |name: &str| data[name].as_str().map(str::to_owned);
-        Ok(Some(Data { bytes, json: text("json"), decode_error: text("decode_error") }))
+        let schema_id = data["schema_id"].as_i64().and_then(|id| id.try_into().ok());
+        Ok(Some(Data { bytes, json: text("json"), schema_id, decode_error: text("decode_error") }))
     }
 }
 

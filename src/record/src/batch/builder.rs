@@ -160,7 +160,8 @@ impl BatchBuilder {
         self.append_fields(offset, record.timestamp, record.key, record.value, headers)
     }
 
-    fn append_fields<'a>(
+    /// Appends at `offset`, with header names that need not be UTF-8.
+    pub fn append_fields<'a>(
         &mut self,
         offset: i64,
         timestamp: i64,

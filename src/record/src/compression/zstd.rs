@@ -1,12 +1,13 @@
 //! zstd. Frames may follow each other.
 //!
-//! A context is kept per thread: making one costs as much as decompressing a small batch.
+//! Each thread keeps a context for either direction, because making one costs more than the work on a small batch.
 //!
 //! Invariant: a frame whose window is above 128 MiB (zstd-jni's own bound, and what level 22 uses) is rejected; memory
 //! of a window is reserved and touched only as bytes come out, and a context that has grown beyond [`KEEP_BYTES`] is not kept.
 
 use super::{corrupt, denied};
-use ::zstd::stream::write;
+use ::zstd::stream::raw::{self, Operation};
+use ::zstd::stream::zio;
 use ::zstd::zstd_safe::{CParameter, DCtx, DParameter, InBuffer, OutBuffer, ResetDirective, get_error_name};
 use ottla_base::work_memory::Reservation;
 use std::cell::Cell;
@@ -23,11 +24,14 @@ const MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 
 thread_local! {
     static SPARE: Cell<Option<DCtx<'static>>> = const { Cell::new(None) };
+    /// An encoder that has finished its frame, and its level.
+    static SPARE_ENCODER: Cell<Option<(raw::Encoder<'static>, i32)>> = const { Cell::new(None) };
 }
 
 pub(super) fn drop_spare_context() {
-    // A thread that is ending has dropped it already.
+    // A thread that is ending has dropped them already.
     let _ = SPARE.try_with(Cell::take);
+    let _ = SPARE_ENCODER.try_with(Cell::take);
 }
 
 pub(super) struct Decoder<'a> {
@@ -144,7 +148,10 @@ pub(super) enum Encoder {
         out: Vec<u8>,
         input: Vec<u8>,
     },
-    Streaming(write::Encoder<'static, Vec<u8>>),
+    Streaming {
+        level: i32,
+        writer: zio::Writer<Vec<u8>, raw::Encoder<'static>>,
+    },
 }
 
 impl Encoder {
@@ -152,26 +159,31 @@ impl Encoder {
         if level > SMALL_TABLES_LEVEL_MAX {
             return Ok(Encoder::Short { level, out, input: Vec::new() });
         }
-        write::Encoder::new(out, level).map(Encoder::Streaming)
+        let encoder = match SPARE_ENCODER.take() {
+            Some((encoder, its_level)) if its_level == level => encoder,
+            _ => raw::Encoder::new(level)?,
+        };
+        Ok(Encoder::Streaming { level, writer: zio::Writer::new(out, encoder) })
     }
 
     pub(super) fn written(&self) -> usize {
         match self {
             Encoder::Short { out, .. } => out.len(),
-            Encoder::Streaming(encoder) => encoder.get_ref().len(),
+            Encoder::Streaming { writer, .. } => writer.writer().len(),
         }
     }
 
     pub(super) fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self {
-            Encoder::Streaming(encoder) => return encoder.write(bytes),
+            Encoder::Streaming { writer, .. } => return writer.write(bytes),
             Encoder::Short { input, .. } if input.len() + bytes.len() <= SHORT_INPUT_BYTES => input.extend(bytes),
             Encoder::Short { level, out, input } => {
-                let mut encoder = write::Encoder::new(std::mem::take(out), *level)?;
+                let mut encoder = raw::Encoder::new(*level)?;
                 HIGH_LEVEL_PARAMETERS.into_iter().try_for_each(|parameter| encoder.set_parameter(parameter))?;
-                encoder.write_all(input)?;
-                encoder.write_all(bytes)?;
-                *self = Encoder::Streaming(encoder);
+                let mut writer = zio::Writer::new(std::mem::take(out), encoder);
+                writer.write_all(input)?;
+                writer.write_all(bytes)?;
+                *self = Encoder::Streaming { level: *level, writer };
             }
         }
         Ok(bytes.len())
@@ -179,7 +191,14 @@ impl Encoder {
 
     pub(super) fn finish(self) -> io::Result<Vec<u8>> {
         match self {
-            Encoder::Streaming(encoder) => encoder.finish(),
+            Encoder::Streaming { level, mut writer } => {
+                writer.finish()?;
+                let (out, mut encoder) = writer.into_inner();
+                if encoder_bytes(level, usize::MAX) <= KEEP_BYTES && encoder.reinit().is_ok() {
+                    SPARE_ENCODER.set(Some((encoder, level)));
+                }
+                Ok(out)
+            }
             Encoder::Short { level, mut out, input } => {
                 out.extend(::zstd::bulk::compress(&input, level)?);
                 Ok(out)
@@ -191,7 +210,23 @@ impl Encoder {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ::zstd::stream::write;
     use ::zstd::zstd_safe::CCtx;
+
+    #[test]
+    fn a_reused_encoder_writes_the_same_bytes_as_a_new_one() {
+        for (level, records) in [(3, 50_000), (3, 10), (3, 0), (3, 2000), (1, 2000), (3, 2000)] {
+            let input = String::from_iter((0..records).map(|it| format!("order {} of {level};", it * 7919 % 1000)));
+            let mut encoder = Encoder::new(Vec::new(), level).unwrap();
+            let mut rest = input.as_bytes();
+            while !rest.is_empty() {
+                rest = &rest[encoder.write(rest).unwrap()..];
+            }
+            let mut new = write::Encoder::new(Vec::new(), level).unwrap();
+            new.write_all(input.as_bytes()).unwrap();
+            assert_eq!(encoder.finish().unwrap(), new.finish().unwrap(), "level {level}, {records} records");
+        }
+    }
 
     #[test]
     fn the_declared_window_is_read_from_every_kind_of_header() {

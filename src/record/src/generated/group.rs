@@ -1830,6 +1830,7 @@ impl CopartitionGroup {
         Ok(())
     }
 }
+use crate::kept_offset::*;
 coordinator_records!(
     LegacyOffsetCommit(LegacyOffsetCommitKey, LegacyOffsetCommitValue),
     OffsetCommit(OffsetCommitKey, OffsetCommitValue),
@@ -1867,5 +1868,6 @@ coordinator_records!(
         StreamsGroupCurrentMemberAssignmentKey,
         StreamsGroupCurrentMemberAssignmentValue
     ),
-    StreamsGroupTopology(StreamsGroupTopologyKey, StreamsGroupTopologyValue)
+    StreamsGroupTopology(StreamsGroupTopologyKey, StreamsGroupTopologyValue),
+    KeptOffset(KeptOffsetKey, KeptOffsetValue)
 );

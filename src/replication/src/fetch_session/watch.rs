@@ -18,7 +18,8 @@ pub enum Change {
     Offsets,
     /// New records are readable.
     Records,
-    /// The replica leads or follows in another epoch, or has gone offline. That ends the wait.
+    /// The replica leads or follows in another epoch, or has gone offline, or a follower must fetch again at once.
+    /// That ends the wait.
     Role,
 }
 

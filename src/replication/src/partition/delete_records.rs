@@ -16,10 +16,29 @@ impl<P, F: FetchWait> Partition<P, F> {
         self.log.delete_prefix(DeletedPrefix { end_offset: offset, leader_epoch: leader.epoch })
     }
 
+    /// Whether a fetch that is about to return the log start offset `start` must not wait for records, because
+    /// `follower` has reported a lower one. This is true once for each start, so a follower that cannot move does not
+    /// spin.
+    pub fn announce_log_start(&mut self, follower: i32, start: i64) -> bool {
+        let Role::Leader(leader) = &mut self.role else { return false };
+        let Some(follower) = leader.followers.get_mut(&follower) else { return false };
+        let is_news = start > follower.log_start_offset.max(follower.announced_start_offset);
+        if is_news {
+            follower.announced_start_offset = start;
+        }
+        is_news
+    }
+
     /// Handles a follower's report of what an earlier leader has deleted.
     pub fn on_follower_deleted(&mut self, follower: i32, prefix: DeletedPrefix) {
+        if matches!(&self.role, Role::Leader(leader) if leader.followers.contains_key(&follower)) {
+            self.repeat_deletion(prefix);
+        }
+    }
+
+    pub(super) fn repeat_deletion(&mut self, prefix: DeletedPrefix) {
         let Role::Leader(leader) = &mut self.role else { return };
-        if !leader.followers.contains_key(&follower) || !(0..leader.epoch).contains(&prefix.leader_epoch) {
+        if !(0..leader.epoch).contains(&prefix.leader_epoch) {
             return;
         }
         // Lost or remote records below the first known epoch may be newer than the deletion, unless that epoch is not.
@@ -51,8 +70,8 @@ impl<P, F: FetchWait> Partition<P, F> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Acks;
     use super::super::tests::{NOW, Wait, fetch, lead, partition, work};
+    use super::super::{Acks, FetchPosition, Fetched};
     use super::*;
 
     const PREFIX: DeletedPrefix = DeletedPrefix { end_offset: 4, leader_epoch: 0 };
@@ -77,6 +96,33 @@ mod tests {
         p.delete_records(1).unwrap();
         drop(p);
         assert_eq!(state(&partition(&dir, 1)), (4, Some(PREFIX)));
+    }
+
+    #[test]
+    fn a_start_is_announced_once_to_each_follower_that_is_behind() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut p = partition(&dir, 1);
+        write(&mut p, 0, 6);
+        lead(&mut p, 1, &[1], &[1, 2, 3]);
+        p.on_follower_fetch(super::super::FollowerFetch { log_start_offset: 4, ..fetch(1, 3, 6) }, NOW);
+        let announced = [0, 4, 4, 5, 4, 5].map(|start| [2, 3].map(|id| p.announce_log_start(id, start)));
+        assert_eq!(announced, [[false; 2], [true, false], [false; 2], [true; 2], [false; 2], [false; 2]]);
+    }
+
+    #[test]
+    fn a_follower_takes_the_leaders_start_although_its_own_has_moved_since_the_fetch() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut p = partition(&dir, 1);
+        write(&mut p, 0, 6);
+        p.follow(2, 1);
+        let asked = p.fetch_position().unwrap();
+        p.log_mut().increment_log_start_offset(2).unwrap();
+        let records = bytes::Bytes::new();
+        let fetched = Fetched { records, high_watermark: 6, log_start_offset: 4, diverging: None, compaction: None };
+        p.on_fetched(&FetchPosition { leader_epoch: 0, ..asked }, &fetched, NOW).unwrap();
+        assert_eq!(p.log().log_start_offset(), 2);
+        p.on_fetched(&asked, &fetched, NOW).unwrap();
+        assert_eq!(p.log().log_start_offset(), 4);
     }
 
     #[test]

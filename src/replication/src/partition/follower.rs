@@ -120,7 +120,7 @@ impl<P, F: FetchWait> Partition<P, F> {
     /// Applies the leader's response to a fetch from `asked`.
     pub fn on_fetched(&mut self, asked: &FetchPosition, fetched: &Fetched, now: Now) -> Result<Follow, FollowError> {
         let previous_response = self.note_response(now);
-        if self.fetch_position() != Some(*asked) {
+        if !self.fetch_position().is_some_and(|position| self.applies_at(position, asked, fetched)) {
             return Ok(Follow::On);
         }
         let source = fetched.compaction.unwrap_or(CompactionReport::unknown_below(i64::MAX, asked.leader_epoch));
@@ -177,6 +177,17 @@ impl<P, F: FetchWait> Partition<P, F> {
         }
         self.check_follower();
         Ok(Follow::On)
+    }
+
+    /// Whether the response to a fetch from `asked` applies to this follower, which is now at `position`.
+    fn applies_at(&self, position: FetchPosition, asked: &FetchPosition, fetched: &Fetched) -> bool {
+        // Retention moves the log's start between fetches. Records are fetched again, but a fetch session sends the
+        // leader's offsets only once, and DeleteRecords would wait for this follower until the next append.
+        let has_only_offsets = fetched.records.is_empty()
+            && fetched.diverging.is_none()
+            && asked.fetch_offset == self.log.log_end_offset();
+        let log_start_offset = if has_only_offsets { asked.log_start_offset } else { position.log_start_offset };
+        FetchPosition { log_start_offset, ..position } == *asked
     }
 
     /// Returns the records before the first suspect batch ([`super::suspect_batch`]). `epoch` is that of the record

@@ -52,6 +52,8 @@ pub(super) struct Follower {
     pub log_end_offset: i64,
     /// The follower's log start offset, or −1 before its first fetch.
     pub log_start_offset: i64,
+    /// The highest log start offset for which a fetch of this follower has been hurried.
+    pub announced_start_offset: i64,
     /// The broker epoch of the last fetch: −1 if the follower sends none, `None` before the first fetch.
     pub broker_epoch: Option<i64>,
     /// The leader's log end offset at the last fetch. A follower that reaches it counts as caught up as of that fetch.
@@ -76,6 +78,7 @@ impl Follower {
         Follower {
             log_end_offset: -1,
             log_start_offset: -1,
+            announced_start_offset: 0,
             broker_epoch: None,
             leader_end_at_last_fetch: -1,
             known_since_mono_ms: now.mono_ms,

@@ -15,7 +15,7 @@
 //! (fetch responses), `divergence` (truncation), `tail_check` (divergence within a compaction gap), `compacted` (stale
 //! followers), [`fetcher`] (backoff), `repair` and `accept_loss` (of lost offsets), [`report`] (for the controller),
 //! `suspect_batch` (corrupt batch headers), `serving` (checks before a read), `space` (full disks), `delete_records`,
-//! [`peers`], `invariants`.
+//! `inheritance` (restored topics), [`peers`], `invariants`.
 //!
 //! This module does no network I/O. It returns ISR proposals and fetch positions, and the caller sends the requests.
 
@@ -47,6 +47,7 @@ pub(crate) mod follower;
 mod handover_tests;
 #[cfg(test)]
 mod idle_tests;
+mod inheritance;
 mod invariants;
 #[cfg(test)]
 mod join_tests;

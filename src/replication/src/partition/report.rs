@@ -6,7 +6,7 @@ use super::{FetchWait, Partition, Role};
 use ottla_metadata::partition::{LeaderRecoveryState, NO_LEADER, PartitionRegistration};
 use ottla_storage::log::IsrMembership;
 
-pub(crate) use ottla_metadata::log_report::{EPOCHS_MAX, REPORTS_MAX};
+pub(crate) use ottla_metadata::log_report::REPORTS_MAX;
 pub use ottla_metadata::log_report::{LogEnd, LogReport, LogReports};
 
 /// This replica's status in the partition's metadata.
@@ -80,18 +80,9 @@ impl<P, F: FetchWait> Partition<P, F> {
     }
 
     fn log_end(&self) -> LogEnd {
-        let offset = self.log.log_end_offset();
-        let committed = self.log.high_watermark();
-        let entries = self.log.epochs().entries();
-        let with_records = &entries[..entries.partition_point(|entry| entry.start_offset < offset)];
-        let last = &with_records[with_records.len().saturating_sub(EPOCHS_MAX)..];
-        LogEnd {
-            offset,
-            epochs: last.iter().map(|entry| (entry.epoch, entry.start_offset)).collect(),
-            committed,
-            // A leader knows which of its own records are uncommitted, but not which of those it inherited.
-            uncommitted: self.led_from.map_or(offset, |start| start.max(committed).min(offset)),
-            in_sync_epoch: self.log.in_sync_epoch(),
-        }
+        let end = self.log.reported_end();
+        // A leader knows which of its own records are uncommitted, but not which of those it inherited.
+        let uncommitted = self.led_from.map_or(end.offset, |start| start.max(end.committed).min(end.offset));
+        LogEnd { uncommitted, ..end }
     }
 }

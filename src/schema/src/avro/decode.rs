@@ -3,17 +3,25 @@
 //! As in Avro's JSON encoding, bytes become a string with one character per byte. Every value adds output, so the
 //! output limit also bounds the time spent on values whose encoding is empty.
 
+use std::borrow::Cow;
+
 use super::logical::LogicalType;
 use super::quoted;
+use super::readable::{self, Branch};
 use super::types::{Id, Kind, Primitive, Type, Types};
 use crate::json_text::{self, Json, Keys};
 use crate::memory::{Memory, quoted_bytes};
-use crate::{DEPTH_MAX, DecodedText, Extent, Invalid, zigzag};
+use crate::{DEPTH_MAX, Decimal, DecodedText, Extent, Inexact, Invalid, Work, zigzag};
 
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum Style {
-    /// A union is shown as its value alone, and dates, times, decimals and UUIDs as strings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Style {
+    /// Dates, times, decimals and UUIDs are strings. A union is its value alone, unless encoding that would select
+    /// another branch. Then it is `{"BRANCH": value}`.
     Readable,
+    /// Like `Readable`, but a union is always its value alone.
+    Unnamed,
+    /// Like `Unnamed`, but decimals are numbers.
+    ForFilters,
     /// Avro's JSON encoding as Java writes it, except that an outermost union is its value alone. As in Java, bytes
     /// after the record are ignored.
     Java,
@@ -55,8 +63,8 @@ pub(super) fn record(
     style: Style,
     extent: Extent,
 ) -> Result<DecodedText, Invalid> {
-    let memory = Memory::default();
-    let mut decoder = Decoder { types, style, extent, rest: payload, field: None, out: String::new(), memory };
+    let (out, memory, work) = (String::new(), Memory::default(), Work::default());
+    let mut decoder = Decoder { types, style, extent, rest: payload, field: None, out, memory, work, inexact: None };
     let decoded = match types[root].kind {
         // Confluent's serializers write the bytes of this schema without their length.
         Kind::Primitive(Primitive::Bytes) => decoder.bytes(&types[root], payload.len()),
@@ -71,7 +79,8 @@ pub(super) fn record(
         Ok(()) if at < payload.len() => Err(Invalid(format!("the record ends after {at} of {} bytes", payload.len()))),
         Ok(()) => Ok(decoder.out),
     }?;
-    Ok(DecodedText { text, _memory: decoder.memory })
+    let inexact = decoder.inexact.or((text == "null").then_some(Inexact::Null));
+    Ok(DecodedText { text, inexact, _memory: decoder.memory })
 }
 
 /// Escapes characters outside the Basic Multilingual Plane as surrogate pairs, as Jackson does.
@@ -95,6 +104,9 @@ struct Decoder<'a> {
     field: Option<&'a str>,
     out: String,
     memory: Memory,
+    /// The budget for finding out which branches need their names.
+    work: Work,
+    inexact: Option<Inexact>,
 }
 
 impl<'a> Decoder<'a> {
@@ -104,11 +116,12 @@ impl<'a> Decoder<'a> {
         }
         self.check_size(0)?;
         let mut this = &self.types[id];
-        let mut is_wrapped = false;
+        let (mut is_wrapped, mut choice, start) = (false, None, self.out.len());
         if let Kind::Union(branches) = &this.kind {
             let index = self.index(branches.len(), |index, count| DecodeError::UnknownBranch { index, count })?;
             this = &self.types[branches[index]];
             is_wrapped = self.style == Style::Java && depth > 0 && this.full_name() != "null";
+            choice = Some(index).filter(|_| self.style == Style::Readable);
         }
         if is_wrapped {
             self.out.push('{');
@@ -138,11 +151,75 @@ impl<'a> Decoder<'a> {
         if is_wrapped {
             self.out.push('}');
         }
+        match (&self.types[id].kind, choice) {
+            (Kind::Union(branches), Some(index)) => self.name_branch(branches, index, start, depth),
+            _ => Ok(()),
+        }
+    }
+
+    /// Wraps the value that begins at `start` of the output in its branch's name, if the encoder needs that. The encoder
+    /// itself is asked, so that the two cannot disagree.
+    #[inline(never)]
+    fn name_branch(&mut self, branches: &[Id], index: usize, start: usize, depth: usize) -> Result<(), DecodeError> {
+        if !self.has_rival(branches, index) {
+            return Ok(());
+        }
+        let is_exact = match self.selected(branches, start, depth)? {
+            Some(Branch::Bare(first)) if first == index && !self.passes_for_integer(branches, index, start)? => true,
+            Some(_) => {
+                let mut opening = String::from("{");
+                json_text::key(self.types[branches[index]].full_name(), &mut opening);
+                self.out.insert_str(start, &opening);
+                self.out.push('}');
+                // A map of the union may accept the wrapper as an entry.
+                self.selected(branches, start, depth)? == Some(Branch::Named(index))
+            }
+            None => false,
+        };
+        if !is_exact {
+            self.inexact = Some(Inexact::Branch);
+        }
         Ok(())
     }
 
+    /// Whether the value is a whole float or double that selects another branch once it is spelled as an integer, as
+    /// JavaScript and Go spell it.
+    fn passes_for_integer(&mut self, branches: &[Id], index: usize, start: usize) -> Result<bool, DecodeError> {
+        let is_real = matches!(self.types[branches[index]].kind, Kind::Primitive(Primitive::Float | Primitive::Double));
+        let Some(whole) = self.out[start..].parse::<f64>().ok().filter(|it| is_real && it.fract() == 0.0) else {
+            return Ok(false);
+        };
+        let branch = readable::branch_of(self.types, branches, &format!("{whole:.0}"), 0, &mut self.work);
+        Ok(branch.map_err(DecodeError::Memory)? != Some(Branch::Bare(index)))
+    }
+
+    fn selected(&mut self, branches: &[Id], start: usize, depth: usize) -> Result<Option<Branch>, DecodeError> {
+        readable::branch_of(self.types, branches, &self.out[start..], depth, &mut self.work)
+            .map_err(DecodeError::Memory)
+    }
+
+    /// Returns false if the types alone show that no other branch takes a value of this one, as in most unions.
+    fn has_rival(&mut self, branches: &[Id], index: usize) -> bool {
+        let types = self.types;
+        let (is_object, field) = match &types[branches[index]].kind {
+            Kind::Record { fields, .. } => (true, fields.last().map(|(name, _)| name)),
+            Kind::Map(_) => (true, None),
+            kind if is_scalar(kind) => (false, None),
+            _ => return false,
+        };
+        if self.work.spend(branches.len() / 4 * (1 + field.map_or(0, String::len) / 64)).is_err() {
+            return true;
+        }
+        let mut others = branches.iter().enumerate().filter(|(at, _)| *at != index);
+        others.any(|(at, id)| match &types[*id].kind {
+            Kind::Record { fields, .. } => is_object && at < index && field.is_none_or(|it| fields.contains_key(it)),
+            Kind::Map(_) => is_object && at < index,
+            kind => !is_object && is_scalar(kind),
+        })
+    }
+
     fn logical(&self, this: &Type) -> Option<LogicalType> {
-        this.logical.filter(|_| self.style == Style::Readable)
+        this.logical.filter(|_| self.style != Style::Java)
     }
 
     fn blocks(&mut self, kind: &Kind, inner: Id, depth: usize) -> Result<(), DecodeError> {
@@ -201,14 +278,24 @@ impl<'a> Decoder<'a> {
 
     fn string(&mut self) -> Result<(), DecodeError> {
         let length = self.length()?;
-        json_text::quote(&String::from_utf8_lossy(self.take(length)?), &mut self.out);
+        let text = String::from_utf8_lossy(self.take(length)?);
+        if matches!(text, Cow::Owned(_)) {
+            self.inexact = Some(Inexact::NotUtf8);
+        }
+        json_text::quote(&text, &mut self.out);
         Ok(())
     }
 
     fn bytes(&mut self, this: &Type, length: usize) -> Result<(), DecodeError> {
         let bytes = self.take(length)?;
         let text = self.logical(this).and_then(|logical| logical.bytes_text(bytes));
-        json_text::quote(&text.unwrap_or_else(|| bytes.iter().copied().map(char::from).collect()), &mut self.out);
+        let is_number = self.style == Style::ForFilters && matches!(this.logical, Some(LogicalType::Decimal { .. }));
+        match text {
+            // A decimal beyond the limit is a note.
+            Some(text) if is_number && Decimal::parse(&text).is_some() => self.out.push_str(&text),
+            Some(text) => json_text::quote(&text, &mut self.out),
+            None => json_text::quote(&String::from_iter(bytes.iter().copied().map(char::from)), &mut self.out),
+        }
         Ok(())
     }
 
@@ -248,5 +335,13 @@ impl<'a> Decoder<'a> {
             return Err(DecodeError::TooLarge { bytes_max: self.extent.bytes_max() });
         }
         self.memory.add_buffer(self.out.len()).map_err(DecodeError::Memory)
+    }
+}
+
+/// Whether values of the type are strings or numbers in JSON.
+fn is_scalar(kind: &Kind) -> bool {
+    match kind {
+        Kind::Primitive(primitive) => !matches!(primitive, Primitive::Null | Primitive::Boolean),
+        _ => matches!(kind, Kind::Enum { .. } | Kind::Fixed(_)),
     }
 }

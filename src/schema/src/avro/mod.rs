@@ -21,8 +21,8 @@ mod types;
 
 use std::collections::HashSet;
 
-use self::decode::Style;
-use self::logical::ExtraDigits;
+pub use self::decode::Style;
+use self::logical::{ExtraDigits, LogicalType};
 use self::parse::Parser;
 use self::print::Form;
 use self::types::{Id, Types};
@@ -42,6 +42,8 @@ pub struct Schema {
     normalized: Option<String>,
     /// The text with the referenced types written out, if it differs from `stored`.
     resolved: Option<String>,
+    /// Whether a record may read differently in [`Style::ForFilters`] than in [`Style::Readable`].
+    differs_for_filters: bool,
     _memory: Memory,
 }
 
@@ -73,7 +75,12 @@ impl Language for Schema {
         memory.add(resolved.as_ref().map_or(0, String::len))?;
         let normalized = print::text(&types, root, by_name, Form::Normalized)?;
         check_size(&normalized).map_err(|why| Invalid(format!("in the normalized form, {why}")))?;
-        Ok(Schema { normalized: if_other(normalized), resolved, types, root, first_own, stored, _memory: memory })
+        let differs_for_filters = types.iter().any(|it| match &it.kind {
+            types::Kind::Union(all) => all.iter().filter(|id| types[**id].full_name() != "null").count() > 1,
+            _ => matches!(it.logical, Some(LogicalType::Decimal { .. })),
+        });
+        let normalized = if_other(normalized);
+        Ok(Schema { normalized, resolved, differs_for_filters, types, root, first_own, stored, _memory: memory })
     }
 
     fn stored(&self, normalizes: bool) -> String {
@@ -103,6 +110,15 @@ impl Schema {
     /// Like [`Language::decode`], for a part of the record or with a lower limit.
     pub fn decode_to(&self, payload: &[u8], extent: Extent) -> Result<DecodedText, Invalid> {
         decode::record(&self.types, self.root, payload, Style::Readable, extent)
+    }
+
+    /// Like [`Language::decode`], in any style.
+    pub fn decode_as(&self, payload: &[u8], style: Style) -> Result<DecodedText, Invalid> {
+        decode::record(&self.types, self.root, payload, style, Extent::ALL)
+    }
+
+    pub fn differs_for_filters(&self) -> bool {
+        self.differs_for_filters
     }
 
     /// Like [`Language::identity`], but equal only for schemas that Confluent's registry takes for the same.
@@ -166,7 +182,7 @@ impl Schema {
 
     /// Decodes a record to Avro's JSON encoding, as Confluent's console consumer prints it.
     pub fn decode_as_java(&self, payload: &[u8]) -> Result<String, Invalid> {
-        decode::record(&self.types, self.root, payload, Style::Java, Extent::ALL).map(|decoded| decoded.text)
+        self.decode_as(payload, Style::Java).map(|decoded| decoded.text)
     }
 
     /// Returns the field names, if the schema is a record.

@@ -37,6 +37,37 @@ pub(super) fn record(types: &Types, root: Id, text: &str, extra: ExtraDigits) ->
     }
 }
 
+/// The branch that a value of a union selects.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Branch {
+    Bare(usize),
+    /// The value is an object with the branch's name as its only key.
+    Named(usize),
+}
+
+/// Returns the branch that [`record`] gives to the value `text`, or `None` if it has none or `work` runs out.
+/// Only missing memory is an error.
+pub(super) fn branch_of(
+    types: &Types,
+    branches: &[Id],
+    text: &str,
+    depth: usize,
+    work: &mut Work,
+) -> Result<Option<Branch>, Invalid> {
+    if work.spend(text.len() / BYTES_PER_STEP).is_err() {
+        return Ok(None);
+    }
+    let memory = Memory::for_json(text)?;
+    let Ok(json) = json_text::parse(text, "the value", Dialect::Strict) else { return Ok(None) };
+    let encoder = Encoder { types, path: Vec::new(), out: Vec::new() };
+    // A branch that rejects a value with truncated times also rejects it with exact ones.
+    let extra = ExtraDigits::Truncate;
+    let mut reader = Reader { encoder, work: std::mem::take(work), memory, extra, is_in_default: false };
+    let branch = reader.union(branches, &json, depth).ok();
+    *work = reader.work;
+    Ok(branch)
+}
+
 struct Reader<'a> {
     encoder: Encoder<'a>,
     /// The work budget. Without it, trying the branches of nested unions could take exponential time.
@@ -64,7 +95,7 @@ impl<'a> Reader<'a> {
         }
         self.memory.add_buffer(self.encoder.out.len() + text_bytes).map_err(EncodeError::Memory)?;
         match (&this.kind, json) {
-            (Kind::Union(branches), _) => self.union(branches, json, depth)?,
+            (Kind::Union(branches), _) => _ = self.union(branches, json, depth)?,
             (Kind::Record { .. }, Json::Object(members)) => self.fields(this, members, depth)?,
             (Kind::Array(inner), Json::Array(items)) => {
                 self.encoder.block(items.len());
@@ -116,7 +147,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    fn union(&mut self, branches: &[Id], json: &Json, depth: usize) -> Encoded {
+    fn union(&mut self, branches: &[Id], json: &Json, depth: usize) -> Encoded<Branch> {
         let types = self.encoder.types;
         self.spend(branches.len())?;
         let has_exponent = json.as_str().or(json.as_number()).is_some_and(|text| text.contains(['e', 'E']));
@@ -140,7 +171,8 @@ impl<'a> Reader<'a> {
             self.encoder.path.truncate(outer);
             self.encoder.long(index as i64);
             match self.value(branches[index], value, depth) {
-                Ok(()) => return Ok(()),
+                Ok(()) if std::ptr::eq(value, json) => return Ok(Branch::Bare(index)),
+                Ok(()) => return Ok(Branch::Named(index)),
                 Err(why) => failure = Some(why),
             }
             self.spend(STEPS_PER_FAILURE)?;
@@ -241,8 +273,8 @@ fn unfit(json: &Json, logical: LogicalType) -> Box<EncodeError> {
 
 #[cfg(test)]
 mod tests {
-    use crate::Language;
     use crate::avro::Schema;
+    use crate::{Extent, Inexact, Language};
 
     fn with_field(kind: &str) -> Schema {
         Schema::parse(&format!(r#"{{"type":"record","name":"R","fields":[{{"name":"f","type":{kind}}}]}}"#), &[])
@@ -291,6 +323,39 @@ mod tests {
             let schema = with_field(kind);
             assert!(schema.encode_readable(&schema.example()).is_ok(), "{}", schema.example());
         }
+    }
+
+    #[test]
+    fn a_branch_is_named_only_if_the_first_match_would_be_another() {
+        let event = |name: &str, field: &str| {
+            format!(r#"{{"type":"record","name":"n.{name}","fields":[{{"name":"{field}","type":"long"}}]}}"#)
+        };
+        let events = format!("[{},{},{}]", event("Created", "id"), event("Cancelled", "id"), event("Paid", "cents"));
+        let symbol = r#"["string",{"type":"enum","name":"E","symbols":["A"]}]"#;
+        let time_or_text = format!(r#"[{MILLIS},"string"]"#);
+        for (kind, values) in [
+            (events.as_str(), &[r#"{"id":7}"#, r#"{"n.Cancelled":{"id":7}}"#, r#"{"cents":7}"#][..]),
+            (r#"["int","long"]"#, &["7", r#"{"long":7}"#, "2147483648"]),
+            (r#"["float","double"]"#, &["0.5", r#"{"float":0.5}"#, "-0.0"]),
+            (r#"["long","double"]"#, &["1", "1.5", r#"{"double":1.0}"#, r#"{"double":-0.0}"#]),
+            (r#"["double","string"]"#, &[r#""NaN""#, r#"{"double":"NaN"}"#]),
+            (symbol, &[r#""A""#, r#"{"E":"A"}"#]),
+            (time_or_text.as_str(), &[r#""soon""#, r#"{"string":"2030-01-31T00:00:00.000001Z"}"#]),
+        ] {
+            for value in values {
+                assert_eq!(round_trip(kind, value).as_deref(), Ok(*value), "{kind}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_record_that_json_cannot_express_is_inexact() {
+        let inexact = |schema: Schema, payload: &[u8]| schema.decode_to(payload, Extent::ALL).unwrap().inexact;
+        assert_eq!(inexact(with_field(r#""string""#), b"\x02\xff"), Some(Inexact::NotUtf8));
+        let shadowed = r#"[{"type":"map","values":"int"},"int","long"]"#;
+        assert_eq!(inexact(with_field(shadowed), b"\x04\x02"), Some(Inexact::Branch));
+        assert_eq!(inexact(with_field(shadowed), b"\x02\x02"), None);
+        assert_eq!(inexact(Schema::parse(r#"["null","int"]"#, &[]).unwrap(), b"\x00"), Some(Inexact::Null));
     }
 
     #[test]

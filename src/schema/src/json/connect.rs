@@ -233,7 +233,7 @@ impl Type {
             Type::Xml => {
                 Ok(rewriter.string(value.as_bytes())?.map(|new| [b"<masked>", &new[..], b"</masked>"].concat()))
             }
-            _ => rewriter.string(value.as_bytes()),
+            _ => rewriter.utf8(value),
         }
     }
 

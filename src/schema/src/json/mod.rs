@@ -42,7 +42,8 @@ pub use self::vocabulary::{Symbols, Vocabulary};
 use crate::json_text::{self, Dialect, Json, Keys};
 use crate::memory::Memory;
 use crate::{
-    DECODED_BYTES_MAX, DecodedText, Difference, Extent, HARMLESS, Invalid, Language, Referenced, TEXT_BYTES_MAX, Work,
+    DECODED_BYTES_MAX, Decimal, DecodedText, Difference, Extent, HARMLESS, Invalid, Language, Referenced,
+    TEXT_BYTES_MAX, Work,
 };
 
 #[derive(Debug)]
@@ -74,7 +75,7 @@ impl Language for Schema {
         }
         let mut values = 0;
         let mut memory = Memory::for_json(text)?;
-        let document = json_text::parse_schema(text, "the schema", &mut values)?;
+        let document = read_schema(text, "the schema", &mut values)?;
         // Printing lengthens some numbers, and the stored form must stay within the limit to be parsed again.
         if document.print(Keys::AsWritten).len() > TEXT_BYTES_MAX {
             return Err(Invalid(format!("in its stored form the schema has more than {TEXT_BYTES_MAX} bytes")));
@@ -83,7 +84,7 @@ impl Language for Schema {
         for Referenced { name, text } in references {
             let what = format!("the reference {}", quoted(name));
             memory.add_json(text)?;
-            others.push(((*name).to_owned(), json_text::parse_schema(text, &what, &mut values)?));
+            others.push(((*name).to_owned(), read_schema(text, &what, &mut values)?));
         }
         let (graph, dynamic) = compile::compile(&document, &others, &mut memory)?;
         let dynamic = dynamic.map(|keyword| {
@@ -126,9 +127,10 @@ impl Schema {
         let text = str::from_utf8(payload).map_err(not_text)?;
         let mut memory = Memory::default();
         memory.add_buffer(text.len())?;
-        json_text::check(text, "the record")?;
+        json_text::check(text, "the record", drop)?;
         let text = text.trim();
-        Ok(DecodedText { text: text[..text.floor_char_boundary(extent.bytes_max())].to_owned(), _memory: memory })
+        let text = text[..text.floor_char_boundary(extent.bytes_max())].to_owned();
+        Ok(DecodedText { text, inexact: None, _memory: memory })
     }
 
     /// Validates a record and returns it as compact text, with defaults for its missing properties.
@@ -217,6 +219,22 @@ impl Schema {
 pub fn compact(json: &str) -> Result<String, Invalid> {
     let _memory = Memory::for_json(json)?;
     Ok(read_record(json)?.print(Keys::AsWritten))
+}
+
+fn read_schema(text: &str, what: &str, values: &mut usize) -> Result<Json, Invalid> {
+    let mut document = json_text::parse_schema(text, what, values)?;
+    remove_signs_of_zeros(&mut document);
+    Ok(document)
+}
+
+/// Confluent's registry stores numbers as `BigDecimal`, which has no negative zero.
+fn remove_signs_of_zeros(json: &mut Json) {
+    match json {
+        Json::Number(text) if text.starts_with("-0") && Decimal::of(text).digits.is_empty() => _ = text.remove(0),
+        Json::Array(items) => items.iter_mut().for_each(remove_signs_of_zeros),
+        Json::Object(members) => members.values_mut().for_each(remove_signs_of_zeros),
+        _ => {}
+    }
 }
 
 fn read_record(json: &str) -> Result<Json, Invalid> {

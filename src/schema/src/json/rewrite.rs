@@ -1,14 +1,11 @@
 //! Replaces values in JSON text. Spacing, escapes, the spelling of numbers and repeated names are kept.
 
-use std::borrow::Cow;
 use std::cell::LazyCell;
 
 use super::connect::Type;
 use crate::Invalid;
-use crate::json_text::{self, Dialect};
+use crate::json_text::{self, Dialect, Token};
 use crate::rewrite::{Rewriter, Unreadable};
-
-const SEPARATORS: [char; 6] = [' ', '\t', '\r', '\n', ',', ':'];
 
 /// Replaces the values that `rewriter` selects. The rewriter is not called unless the whole text is valid JSON.
 pub fn rewrite(payload: &[u8], rewriter: &mut dyn Rewriter) -> Result<Vec<u8>, Unreadable> {
@@ -22,13 +19,14 @@ pub fn rewrite_connect(payload: &[u8], rewriter: &mut dyn Rewriter) -> Result<Ve
 
 fn walk(payload: &[u8], rewriter: &mut dyn Rewriter, finds_envelopes: bool) -> Result<Vec<u8>, Unreadable> {
     let text = str::from_utf8(payload).map_err(|_| Unreadable::NotJson(Invalid("it is not JSON in UTF-8".into())))?;
-    json_text::check(text, "it").map_err(Unreadable::NotJson)?;
+    let mut tokens = Vec::with_capacity((text.len() / 4).min(256));
+    json_text::check(text, "it", |token| tokens.push(token)).map_err(Unreadable::NotJson)?;
     let writes = !rewriter.only_reads();
     // Pseudonyms are longer than most values.
     let out = String::with_capacity(if writes { text.len() + text.len().min(1024) } else { 0 });
-    let mut walker = Walker { rewriter, finds_envelopes, writes, rest: text, unwritten: text, out };
+    let mut walker = Walker { rewriter, finds_envelopes, writes, text, rest: &tokens, written: 0, out };
     walker.value(&Type::Plain)?;
-    Ok(if writes { (walker.out + walker.unwritten).into_bytes() } else { Vec::new() })
+    Ok(if writes { (walker.out + &text[walker.written..]).into_bytes() } else { Vec::new() })
 }
 
 /// Walks text whose syntax and depth have been checked.
@@ -36,24 +34,30 @@ struct Walker<'a> {
     rewriter: &'a mut dyn Rewriter,
     finds_envelopes: bool,
     writes: bool,
-    rest: &'a str,
-    /// The text after the last replacement.
-    unwritten: &'a str,
+    text: &'a str,
+    rest: &'a [Token<'a>],
+    /// Where the last replaced token ends.
+    written: usize,
     out: String,
 }
 
-impl Walker<'_> {
+impl<'a> Walker<'a> {
+    #[inline(always)]
+    fn take(&mut self) -> Result<Token<'a>, Unreadable> {
+        self.rest.split_off_first().copied().ok_or(Unreadable::Malformed)
+    }
+
     fn value(&mut self, kind: &Type) -> Result<(), Unreadable> {
-        let mut start = self.rest;
-        let token = take_token(&mut self.rest)?;
-        if !matches!(token, "{" | "[") {
-            return self.scalar(token, kind);
-        }
-        let described = if token == "{" && self.finds_envelopes { self_described(self.rest, kind) } else { None };
+        let (text, mut start) = (self.text, self.rest);
+        let token = match self.take()? {
+            Token { text: bracket @ ("{" | "["), .. } => bracket,
+            token => return self.scalar(token, kind),
+        };
+        let described = if token == "{" && self.finds_envelopes { self_described(text, self.rest, kind) } else { None };
         let kind = described.as_ref().unwrap_or(kind);
-        let declared = LazyCell::new(move || schema_type(take_value(&mut start).ok()?.trim_start_matches(SEPARATORS)));
+        let declared = LazyCell::new(move || schema_type(text, take_value(&mut start)?));
         let mut index = 0;
-        while !matches!(self.rest.as_bytes().trim_ascii_start().first(), Some(b'}' | b']')) {
+        while !matches!(self.rest.first(), Some(Token { text: "}" | "]", .. })) {
             if token == "[" {
                 self.value(kind.item(index))?
             } else {
@@ -61,7 +65,7 @@ impl Walker<'_> {
             }
             index += 1;
         }
-        take_token(&mut self.rest).map(drop)
+        self.take().map(drop)
     }
 
     /// If the object is a schema, `declared` is the type that it describes.
@@ -70,15 +74,15 @@ impl Walker<'_> {
         object: &Type,
         declared: &LazyCell<Option<Type>, impl FnOnce() -> Option<Type>>,
     ) -> Result<(), Unreadable> {
-        let quoted = take_token(&mut self.rest)?;
-        let name = unquoted(quoted)?;
+        let quoted = self.take()?;
+        let name = quoted.unquoted();
         let (new, kind) = match object {
             Type::Struct(fields) if fields.contains_key(&*name) => (None, &fields[&*name]),
             Type::Schema | Type::Parameters => (None, object.in_schema(&name)),
             Type::Map(entry) => (self.rewriter.map_key(name.as_bytes())?, entry.item(1)),
             _ => (self.rewriter.name(&name).map(String::into_bytes), &Type::Plain),
         };
-        self.write_string(quoted, new);
+        self.write_string(quoted.text, new);
         // The rewriter must not count a field as selected if it stays as it is.
         if matches!(kind, Type::Structural | Type::Schema | Type::Parameters) {
             return self.value(kind);
@@ -100,19 +104,20 @@ impl Walker<'_> {
         Ok(())
     }
 
-    fn scalar(&mut self, token: &str, kind: &Type) -> Result<(), Unreadable> {
+    fn scalar(&mut self, scalar: Token<'_>, kind: &Type) -> Result<(), Unreadable> {
+        let token = scalar.text;
         if kind.is_converted() && token != "null" && self.rewriter.is_selected() {
-            self.rewriter.converted(&unquoted(token)?);
+            self.rewriter.converted(&scalar.unquoted());
         }
         match token {
             _ if matches!(kind, Type::Structural) => {}
             _ if matches!(kind, Type::Annotation)
                 && !(self.rewriter.is_exhaustive() && self.rewriter.is_selected()) =>
             {
-                self.rewriter.kept(&unquoted(token)?);
+                self.rewriter.kept(&scalar.unquoted());
             }
             _ if token.starts_with('"') => {
-                let new = kind.string(self.rewriter, &unquoted(token)?)?;
+                let new = kind.string(self.rewriter, &scalar.unquoted())?;
                 self.write_string(token, new);
             }
             "null" => {}
@@ -126,6 +131,7 @@ impl Walker<'_> {
         Ok(())
     }
 
+    #[inline(always)]
     fn write_string(&mut self, token: &str, new: Option<Vec<u8>>) {
         if let Some(new) = new {
             let new = String::from_utf8(new).unwrap_or_else(|it| String::from_utf8_lossy(it.as_bytes()).into_owned());
@@ -133,91 +139,58 @@ impl Walker<'_> {
         }
     }
 
-    /// Replaces the token that was taken last.
     fn replace(&mut self, token: &str, write: impl FnOnce(&mut String)) {
         if self.writes {
-            self.out += &self.unwritten[..self.unwritten.len() - self.rest.len() - token.len()];
-            self.unwritten = self.rest;
+            let start = start_of(token, self.text);
+            self.out += &self.text[self.written..start];
+            self.written = start + token.len();
             write(&mut self.out);
         }
     }
 }
 
 /// Returns the type of an object in which one member describes the other. `members` follows the opening brace.
-fn self_described(members: &str, kind: &Type) -> Option<Type> {
+fn self_described(text: &str, members: &[Token<'_>], kind: &Type) -> Option<Type> {
     match kind {
         Type::Plain => {
-            let payload = schema_type(one_of_two(members, "schema", "payload")?)?;
+            let payload = schema_type(text, one_of_two(members, "schema", "payload")?)?;
             Some(Type::pair([("schema", Type::Schema), ("payload", payload)]))
         }
         Type::VariableScaleDecimal => {
-            let scale = one_of_two(members, "scale", "value")?.parse().ok()?;
+            let scale = one_of_two(members, "scale", "value")?.first()?.text.parse().ok()?;
             Some(Type::pair([("scale", Type::Structural), ("value", Type::Decimal { scale })]))
         }
         _ => None,
     }
 }
 
-fn schema_type(schema: &str) -> Option<Type> {
+fn schema_type(text: &str, schema: &[Token<'_>]) -> Option<Type> {
+    let (first, last) = (schema.first()?.text, schema.last()?.text);
+    let schema = &text[start_of(first, text)..start_of(last, text) + last.len()];
     Type::parse(&json_text::parse(schema, "it", Dialect::Strict).ok()?)
 }
 
-/// Returns the text of the member `wanted`, if the object has exactly that and `other`, in either order.
-fn one_of_two<'a>(mut members: &'a str, wanted: &str, other: &str) -> Option<&'a str> {
+/// Returns the tokens of the member `wanted`, if the object has exactly that and `other`, in either order.
+fn one_of_two<'t, 'a>(mut members: &'t [Token<'a>], wanted: &str, other: &str) -> Option<&'t [Token<'a>]> {
     let mut values = [None; 2];
     for _ in 0..2 {
-        let name = take_token(&mut members).ok()?.strip_prefix('"')?.strip_suffix('"')?;
+        let name = members.split_off_first().filter(|it| it.is_plain)?.unquoted();
         let index = [wanted, other].iter().position(|it| *it == name)?;
-        values[index] = Some(take_value(&mut members).ok()?.trim_start_matches(SEPARATORS));
+        values[index] = take_value(&mut members);
     }
-    values[0].filter(|_| values[1].is_some() && take_token(&mut members) == Ok("}"))
+    values[0].filter(|_| values[1].is_some() && members.first().is_some_and(|it| it.text == "}"))
 }
 
-/// Takes an entire value, with the separators before it.
-fn take_value<'a>(text: &mut &'a str) -> Result<&'a str, Unreadable> {
-    let (start, mut depth) = (*text, 0);
-    loop {
-        match take_token(text)? {
-            "{" | "[" => depth += 1,
-            "}" | "]" => depth -= 1,
-            _ => {}
-        }
-        if depth <= 0 {
-            return Ok(&start[..start.len() - text.len()]);
-        }
-    }
+fn take_value<'t, 'a>(tokens: &mut &'t [Token<'a>]) -> Option<&'t [Token<'a>]> {
+    let mut depth = 0;
+    let last = tokens.iter().position(|token| {
+        depth += i32::from(matches!(token.text, "{" | "[")) - i32::from(matches!(token.text, "}" | "]"));
+        depth <= 0
+    })?;
+    tokens.split_off(..=last)
 }
 
-/// Skips separators, and takes the bracket, string or literal after them.
-#[inline]
-fn take_token<'a>(text: &mut &'a str) -> Result<&'a str, Unreadable> {
-    let is_separator = |byte: u8| matches!(byte, b' ' | b'\t' | b'\r' | b'\n' | b',' | b':');
-    let rest = &text[text.bytes().take_while(|byte| is_separator(*byte)).count()..];
-    let bytes = rest.as_bytes();
-    let length = match bytes.first().ok_or(Unreadable::Malformed)? {
-        b'{' | b'}' | b'[' | b']' => 1,
-        b'"' => {
-            let mut end = 1;
-            loop {
-                end += json_text::plain_bytes(bytes.get(end..).unwrap_or_default());
-                match bytes.get(end) {
-                    Some(b'"') | None => break end + 1,
-                    Some(byte) => end += if *byte == b'\\' { 2 } else { 1 },
-                }
-            }
-        }
-        _ => rest.bytes().take_while(|byte| !is_separator(*byte) && !matches!(byte, b'}' | b']')).count(),
-    };
-    let (token, rest) = rest.split_at_checked(length).ok_or(Unreadable::Malformed)?;
-    *text = rest;
-    Ok(token)
-}
-
-#[inline]
-fn unquoted(token: &str) -> Result<Cow<'_, str>, Unreadable> {
-    let Some(inner) = token.strip_prefix('"').and_then(|it| it.strip_suffix('"')) else { return Ok(token.into()) };
-    if json_text::plain_bytes(inner.as_bytes()) == inner.len() {
-        return Ok(inner.into());
-    }
-    serde_json::from_str(token).map(Cow::Owned).map_err(|_| Unreadable::Malformed)
+/// Returns where a token begins in the text that it is a part of.
+fn start_of(token: &str, text: &str) -> usize {
+    token.as_ptr().addr() - text.as_ptr().addr()
 }

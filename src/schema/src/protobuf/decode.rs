@@ -1,6 +1,9 @@
 //! Decodes a record to Protobuf's JSON mapping: camelCase names, 64-bit integers as strings, bytes in base64, and the
 //! well-known types in their short forms. A value without a short form, such as a time in the year 10000 or an `Any` of
-//! an unknown type, is shown as a plain message. Fields that the schema lacks are left out.
+//! an unknown type, is shown as a plain message. Fields that the schema does not declare are left out, which makes the
+//! text inexact.
+
+use std::collections::HashSet;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -8,14 +11,14 @@ use chrono::{DateTime, Datelike, Timelike};
 use indexmap::IndexMap;
 use ottla_java::double_text;
 
-use super::encode::default_of;
+use super::encode::{TYPE_MEMBER, can_be_named, default_of, find};
 use super::indexes;
 use super::options::float;
-use super::pool::{Field, Label, Message, Pool, Type, camel_case};
+use super::pool::{Field, Label, Message, Pool, Type, camel_case, snake_case};
 use super::values::{self, Scalar, Values};
 use super::wire::{self, Raw};
 use crate::memory::{Memory, quoted_bytes};
-use crate::{DEPTH_MAX, DecodedText, Extent, Invalid, Work};
+use crate::{DEPTH_MAX, DecodedText, Extent, Inexact, Invalid, Work};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {
@@ -29,6 +32,8 @@ pub enum Style {
     Defaults,
     /// Like `Defaults`, but with the field names of the schema.
     DefaultsWithFieldNames,
+    /// Like `Defaults`, but with the message's name in `@type` if the JSON could be encoded as the first message.
+    Readable,
 }
 
 impl Style {
@@ -44,10 +49,11 @@ impl Style {
 pub(super) fn record(pool: &Pool, mut payload: &[u8], style: Style, extent: Extent) -> Result<DecodedText, Invalid> {
     let candidates = indexes::messages(pool, &mut payload)?;
     let message = candidates[0];
-    let decoded = as_json(pool, message, payload, style, extent);
-    let differs = |other: &Message| {
-        as_json(pool, other, payload, style, extent).as_ref().map(|it| &it.text) != decoded.as_ref().map(|it| &it.text)
-    };
+    let decode = |message: &Message, name: Option<&str>| as_json(pool, message, name, payload, style, extent);
+    let name = (style == Style::Readable && passes_for_first(pool, message, payload)).then_some(message.name.as_str());
+    let decoded = decode(message, name);
+    let differs =
+        |other: &Message| decode(other, name).as_ref().map(|it| &it.text) != decoded.as_ref().map(|it| &it.text);
     match candidates[1..].iter().find(|other| differs(other)) {
         Some(other) => Err(Invalid(format!(
             "the record may be a `{}` or a `{}`: some writers count maps and groups as messages, and Java does not",
@@ -57,20 +63,36 @@ pub(super) fn record(pool: &Pool, mut payload: &[u8], style: Style, extent: Exte
     }
 }
 
+/// Returns the schema's first message if `message` is another one, and `@type` can select it.
+pub(super) fn first_instead_of<'a>(pool: &'a Pool, message: &Message) -> Option<&'a Message> {
+    let (_, first) = find(pool, None).ok()?;
+    (first.name != message.name && can_be_named(first) && can_be_named(message)).then_some(first)
+}
+
+/// Whether the schema's first message is another one, and has a field for each member of this record's JSON.
+fn passes_for_first(pool: &Pool, message: &Message, payload: &[u8]) -> bool {
+    let Some(first) = first_instead_of(pool, message) else { return false };
+    let names = HashSet::<&String>::from_iter(first.fields.values().flat_map(|it| [&it.json_name, &it.name]));
+    let with_defaults = message.fields.values().filter(|it| !it.has_presence && !it.name.starts_with('['));
+    let set = wire::fields(payload).filter_map(|(number, _)| message.fields.get(&number));
+    with_defaults.chain(set).all(|field| names.contains(&field.json_name))
+}
+
 fn as_json(
     pool: &Pool,
     message: &Message,
+    name: Option<&str>,
     payload: &[u8],
     style: Style,
     extent: Extent,
 ) -> Result<DecodedText, Invalid> {
-    let (out, memory) = (String::new(), Memory::default());
-    let mut decoder = Decoder { pool, style, extent, out, memory, work: Work::default(), depth: 0 };
+    let (out, memory, work) = (String::new(), Memory::default(), Work::default());
+    let mut decoder = Decoder { pool, style, extent, name, out, memory, work, depth: 0, inexact: None };
     let decoded = decoder.message(message, &[Raw::Bytes(payload)]).and_then(|()| decoder.check_size(0));
     if !extent.is_reached(decoder.out.len()) {
         decoded?;
     }
-    Ok(DecodedText { text: decoder.out, _memory: decoder.memory })
+    Ok(DecodedText { text: decoder.out, inexact: decoder.inexact, _memory: decoder.memory })
 }
 
 type Decoded = Result<(), Invalid>;
@@ -79,11 +101,14 @@ struct Decoder<'a> {
     pool: &'a Pool,
     style: Style,
     extent: Extent,
+    /// The `@type` of the outermost message, until it has been written.
+    name: Option<&'a str>,
     out: String,
     /// Covers `out`, and the values of the messages that are being written.
     memory: Memory,
     work: Work,
     depth: usize,
+    inexact: Option<Inexact>,
 }
 
 /// The well-known types that are not shown as an object of their fields.
@@ -120,8 +145,14 @@ impl<'a> Decoder<'a> {
     }
 
     fn read<'r>(&mut self, message: &Message, parts: &[Raw<'r>]) -> Result<Values<'r>, Invalid> {
-        values::read(message, parts, &mut self.work, &mut self.memory)
-            .map_err(|why| Invalid(format!("in `{}`: {why}", message.name)))
+        let values = values::read(message, parts, &mut self.work, &mut self.memory)
+            .map_err(|why| Invalid(format!("in `{}`: {why}", message.name)))?;
+        if self.inexact.is_none() && values::skips_any(message, parts) {
+            self.inexact = Some(Inexact::UnknownField);
+        } else if well_known_type(message) == Some(WellKnown::Value) && !has_json_form(&values) {
+            self.inexact = Some(Inexact::DynamicValue);
+        }
+        Ok(values)
     }
 
     fn message(&mut self, message: &Message, parts: &[Raw<'_>]) -> Decoded {
@@ -141,9 +172,13 @@ impl<'a> Decoder<'a> {
             Some(WellKnown::Any) if let Some((url, inner)) = self.packed_type(raws(1)) => {
                 self.any(url, inner, raws(2))?
             }
-            Some(kind) if let Some(text) = short_text(kind, raws(1), raws(2)) => self.string(&text)?,
+            Some(kind) if let Some(text) = short_text(kind, self.style, raws(1), raws(2)) => self.string(&text)?,
             _ => {
                 self.out.push('{');
+                if let Some(name) = self.name.take() {
+                    self.key(TYPE_MEMBER)?;
+                    self.string(name)?;
+                }
                 self.members(message, &values)?;
             }
         }
@@ -262,7 +297,10 @@ impl<'a> Decoder<'a> {
                 format!("\"{}\"", STANDARD.encode(bytes))
             }
             (Scalar::Integer(number), Type::Enum) => match &self.pool.enums[field.target] {
-                null if null.name == "google.protobuf.NullValue" => "null".into(),
+                null if null.name == "google.protobuf.NullValue" => {
+                    self.inexact = self.inexact.or((number != 0).then_some(Inexact::DynamicValue));
+                    "null".into()
+                }
                 known if let Some(name) = known.names.get(&(number as i32)) => return self.string(name),
                 _ => number.to_string(),
             },
@@ -327,8 +365,16 @@ fn utf8<'a>(field: &Field, bytes: &'a [u8]) -> Result<&'a str, Invalid> {
     str::from_utf8(bytes).map_err(|_| Invalid(format!("the string `{}` is not UTF-8", field.name)))
 }
 
+/// Whether a `Value` has a kind, and is not a NaN or an infinity, which would be encoded as a string.
+fn has_json_form(values: &Values<'_>) -> bool {
+    match values.values().next().and_then(|raws| raws.last()) {
+        Some(Raw::Fixed64(bits)) => f64::from_bits(*bits).is_finite(),
+        other => other.is_some(),
+    }
+}
+
 /// Returns the short form of a well-known type from the values of its fields 1 and 2.
-fn short_text(kind: WellKnown, first: &[Raw<'_>], second: &[Raw<'_>]) -> Option<String> {
+fn short_text(kind: WellKnown, style: Style, first: &[Raw<'_>], second: &[Raw<'_>]) -> Option<String> {
     let integer = |raws: &[Raw<'_>]| if let Some(&Raw::Varint(bits)) = raws.last() { bits as i64 } else { 0 };
     let seconds = integer(first);
     let nanos = integer(second);
@@ -345,7 +391,11 @@ fn short_text(kind: WellKnown, first: &[Raw<'_>], second: &[Raw<'_>]) -> Option<
         }
         WellKnown::FieldMask => {
             let path = |raw: &Raw<'_>| {
-                if let Raw::Bytes(path) = raw { str::from_utf8(path).ok().map(camel_case) } else { None }
+                let Raw::Bytes(path) = raw else { return None };
+                let path = str::from_utf8(path).ok()?;
+                let is_reversible =
+                    |short: &str| !short.is_empty() && !short.contains(',') && snake_case(short) == path;
+                Some(camel_case(path)).filter(|short| style.is_java() || is_reversible(short))
             };
             Some(first.iter().map(path).collect::<Option<Vec<_>>>()?.join(","))
         }

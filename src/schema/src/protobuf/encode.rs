@@ -6,10 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use chrono::{DateTime, Datelike, Utc};
+use ottla_base::typed_time;
 use prost::encoding::encode_varint;
 
 use super::decode::{WellKnown, well_known_type};
-use super::pool::{Field, Label, Message, Pool, Type, joined, keyword};
+use super::pool::{Field, Label, Message, Pool, Type, joined, keyword, snake_case};
 use super::tokens::unescaped;
 use super::values;
 use super::wire::{self, Raw};
@@ -22,28 +23,65 @@ const DURATION_SECONDS_MAX: i64 = 315_576_000_000;
 /// enough, because a schema may declare a well-known wrapper that wraps itself.
 const MESSAGE_DEPTH_MAX: usize = 2 * DEPTH_MAX + 1;
 
-/// Parses the text of a `google.protobuf.Timestamp`.
-pub(super) type TimeParser = fn(&str) -> Option<DateTime<Utc>>;
+/// The member that names the message of an `Any`, or of a record.
+pub(super) const TYPE_MEMBER: &str = "@type";
 
-/// The only form of a time that the JSON mapping has.
-pub(crate) fn rfc_3339(text: &str) -> Option<DateTime<Utc>> {
-    DateTime::parse_from_rfc3339(text).ok().map(|time| time.to_utc())
+/// The JSON that is accepted.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Form {
+    /// Only the JSON mapping.
+    Mapping,
+    /// Also a time as people type it, a well-known type as the plain message that `decode` falls back to, and a record
+    /// that names its message in `@type`.
+    Readable,
+}
+
+impl Form {
+    fn time(self, text: &str) -> Option<DateTime<Utc>> {
+        match self {
+            Form::Mapping => DateTime::parse_from_rfc3339(text).ok().map(|time| time.to_utc()),
+            Form::Readable => typed_time::zoned(text),
+        }
+    }
 }
 
 /// Encodes a record of the message `name`, in which the package is optional. The default is the first message.
-pub(super) fn record(pool: &Pool, name: Option<&str>, text: &str, parse_time: TimeParser) -> Result<Vec<u8>, Invalid> {
-    let (indexes, message) = find(pool, name)?;
+pub(super) fn record(pool: &Pool, name: Option<&str>, text: &str, form: Form) -> Result<Vec<u8>, Invalid> {
+    let (mut indexes, mut message) = find(pool, name)?;
     let _memory = Memory::for_json(text)?;
-    let json = json_text::parse(text, "the record", Dialect::Strict)?;
+    let mut json = json_text::parse(text, "the record", Dialect::Strict)?;
+    let may_be_named = form == Form::Readable && can_be_named(message);
+    let mut is_default = may_be_named && name.is_none();
+    if may_be_named
+        && let Json::Object(members) = &mut json
+        && let Some(url) = members.get(TYPE_MEMBER).and_then(Json::as_str)
+    {
+        let (own_indexes, own) = find(pool, url.rsplit('/').next())?;
+        if name.is_some() && own.name != message.name {
+            return Err(Invalid(format!("its {TYPE_MEMBER} is `{}`, but `{}` is selected", own.name, message.name)));
+        }
+        (indexes, message, is_default) = (own_indexes, own, false);
+        members.shift_remove(TYPE_MEMBER);
+    }
     let mut out = Vec::new();
     if indexes == [0] {
         out.push(0);
     } else {
         [indexes.len()].iter().chain(&indexes).for_each(|&number| encode_varint(number as u64 * 2, &mut out));
     }
-    let encoded = Encoder { pool, parse_time, work: Work::default(), depth: 0 }.message(message, &json);
-    out.extend(encoded.map_err(|error| Invalid(error.to_string()))?);
+    let encoded = Encoder { pool, form, work: Work::default(), depth: 0 }.message(message, &json);
+    out.extend(encoded.map_err(|error| match *error {
+        EncodeError::UnknownField { .. } if is_default && pool.file.messages.len() > 1 => {
+            Invalid(format!("{error}. For another message than the first, add \"{TYPE_MEMBER}\": \"NAME\""))
+        }
+        _ => Invalid(error.to_string()),
+    })?);
     Ok(out)
+}
+
+/// Whether the JSON of this message is an object in which `@type` has no other meaning.
+pub(super) fn can_be_named(message: &Message) -> bool {
+    well_known_type(message).is_none() && message.fields.values().all(|field| field.json_name != TYPE_MEMBER)
 }
 
 /// Returns the message indexes of a message in the schema's own file, and the message.
@@ -124,7 +162,7 @@ type Put<'a> = &'a mut dyn FnMut(Raw<'_>);
 
 struct Encoder<'a> {
     pool: &'a Pool,
-    parse_time: TimeParser,
+    form: Form,
     work: Work,
     depth: usize,
 }
@@ -139,6 +177,10 @@ impl Encoder<'_> {
         self.depth += 1;
         let encoded = match (well_known_type(message), json) {
             (None, Json::Object(members)) => self.members(message, members, None),
+            (
+                Some(WellKnown::Any | WellKnown::Timestamp | WellKnown::Duration | WellKnown::FieldMask),
+                Json::Object(members),
+            ) if self.form == Form::Readable && is_plain(message, members) => self.members(message, members, None),
             (Some(WellKnown::Any), Json::Object(members)) => self.any(members),
             (Some(WellKnown::OnlyField), _) => self.field(1, field(1)?, json),
             (Some(WellKnown::Value), _) => {
@@ -152,7 +194,7 @@ impl Encoder<'_> {
                 };
                 self.field(number, field(number)?, json)
             }
-            (Some(kind), Json::String(text)) => of_short_text(kind, text, self.parse_time).ok_or_else(unfit),
+            (Some(kind), Json::String(text)) => of_short_text(kind, text, self.form).ok_or_else(unfit),
             _ => Err(unfit()),
         };
         self.depth -= 1;
@@ -166,7 +208,9 @@ impl Encoder<'_> {
         let mut encoded = BTreeMap::new();
         let mut oneofs = BTreeSet::new();
         for (name, json) in members.iter().filter(|(name, _)| Some(name.as_str()) != ignored) {
-            let found = message.fields.iter().find(|(_, field)| field.json_name == *name || field.name == *name);
+            // One field's JSON name may be another field's name.
+            let found = message.fields.iter().find(|(_, field)| field.json_name == *name);
+            let found = found.or_else(|| message.fields.iter().find(|(_, field)| field.name == *name));
             let unknown = || EncodeError::UnknownField { message: message.name.clone(), field: name.clone() };
             let (&number, field) = found.ok_or_else(unknown)?;
             if matches!(json, Json::Null) && (field.label == Label::Repeated || !self.has_null(field)) {
@@ -251,12 +295,12 @@ impl Encoder<'_> {
         if members.is_empty() {
             return Ok(out);
         }
-        let Some(Json::String(url)) = members.get("@type") else { return Err(EncodeError::AnyWithoutType.into()) };
+        let Some(Json::String(url)) = members.get(TYPE_MEMBER) else { return Err(EncodeError::AnyWithoutType.into()) };
         let name = url.rsplit('/').next().unwrap_or_default();
         let inner = pool.message(name).ok_or_else(|| EncodeError::UnknownMessage(name.to_owned()))?;
         let value = match well_known_type(inner) {
             Some(_) => self.message(inner, members.get("value").unwrap_or(&Json::Null))?,
-            None => self.members(inner, members, Some("@type"))?,
+            None => self.members(inner, members, Some(TYPE_MEMBER))?,
         };
         wire::put(&mut out, 1, Raw::Bytes(url.as_bytes()));
         if !value.is_empty() {
@@ -264,6 +308,11 @@ impl Encoder<'_> {
         }
         Ok(out)
     }
+}
+
+/// Whether an object has members, and all are fields of this well-known type, which has at most two.
+fn is_plain(message: &Message, members: &Members) -> bool {
+    !members.is_empty() && members.keys().all(|name| message.fields.values().take(2).any(|it| it.json_name == *name))
 }
 
 /// Encodes a scalar, or returns `None` if it does not fit the field. As in Java, the value may be quoted or not.
@@ -305,20 +354,18 @@ fn scalar(pool: &Pool, field: &Field, json: &Json, put: Put<'_>) -> Option<()> {
     Some(())
 }
 
-fn of_short_text(kind: WellKnown, text: &str, parse_time: TimeParser) -> Option<Vec<u8>> {
+fn of_short_text(kind: WellKnown, text: &str, form: Form) -> Option<Vec<u8>> {
     let mut out = Vec::new();
     let (seconds, nanos) = match kind {
         WellKnown::Timestamp => {
-            let time = parse_time(text)?;
+            let time = form.time(text)?;
             let nanos = i64::from(time.timestamp_subsec_nanos());
             ((1..=9999).contains(&time.year()) && nanos < 1_000_000_000).then_some((time.timestamp(), nanos))?
         }
         WellKnown::Duration => duration(text)?,
         WellKnown::FieldMask => {
             for path in text.split(',').filter(|path| !path.is_empty()) {
-                let spelled = |letter: char| letter.is_ascii_uppercase().then_some('_').into_iter().chain([letter]);
-                let path = String::from_iter(path.chars().flat_map(spelled)).to_ascii_lowercase();
-                wire::put(&mut out, 1, Raw::Bytes(path.as_bytes()));
+                wire::put(&mut out, 1, Raw::Bytes(snake_case(path).as_bytes()));
             }
             return Some(out);
         }

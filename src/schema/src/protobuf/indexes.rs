@@ -16,13 +16,14 @@ use std::collections::HashSet;
 use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorProto};
 
 use super::options::is_map_entry;
-use super::pool::{Label, Message, Pool, Type};
-use super::values;
-use super::wire::{self, Raw};
+use super::pool::{Message, Pool, Type};
+use super::{values, wire};
 use crate::{Invalid, zigzag};
 
 /// Bounds the work for an ambiguous record, which is decoded once for each candidate.
 const CANDIDATES_MAX: usize = 16;
+const MISSING: &str = "the message indexes after the schema id are missing, so Confluent's deserializers reject the \
+                       record too. Use a serializer that writes them; @kafkajs/confluent-schema-registry does not";
 
 /// The declarations of a text that affect the positions of its messages.
 #[derive(Clone, Copy, Debug, Default)]
@@ -94,6 +95,11 @@ pub(crate) fn move_entries_last(messages: &mut [DescriptorProto]) {
 /// the writer's way of counting cannot be determined. The indexes are a count and that many positions, as zigzag
 /// varints. A count of 0 is short for the first message.
 pub(super) fn messages<'a>(pool: &'a Pool, payload: &mut &[u8]) -> Result<Vec<&'a Message>, Invalid> {
+    let all = *payload;
+    read_indexes(pool, payload).map_err(|why| if wire::is_message(all) { Invalid(MISSING.into()) } else { why })
+}
+
+fn read_indexes<'a>(pool: &'a Pool, payload: &mut &[u8]) -> Result<Vec<&'a Message>, Invalid> {
     let mut next = || match wire::varint(payload).map(zigzag::decode).map(usize::try_from) {
         Ok(Ok(number)) => Ok(number),
         _ => Err(Invalid("the record does not begin with the indexes of its message".into())),
@@ -147,13 +153,6 @@ fn candidates_at<'a>(pool: &'a Pool, scope: &[usize], index: usize) -> Vec<&'a M
 
 /// Whether the record has a field of the message with another wire type. An unknown field proves nothing, because
 /// clients keep such fields and write them again.
-fn contradicts(message: &Message, mut bytes: &[u8]) -> bool {
-    while let Ok((number, raw)) = wire::field(&mut bytes) {
-        let Some(field) = message.fields.get(&number) else { continue };
-        let is_packed = field.label == Label::Repeated && field.is_number() && matches!(raw, Raw::Bytes(_));
-        if !is_packed && raw.wire_type() != values::wire_type(field) {
-            return true;
-        }
-    }
-    false
+fn contradicts(message: &Message, bytes: &[u8]) -> bool {
+    wire::fields(bytes).any(|(number, raw)| message.fields.get(&number).is_some_and(|field| !values::fits(field, raw)))
 }

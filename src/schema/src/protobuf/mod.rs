@@ -174,12 +174,13 @@ impl Schema {
 
     /// Converts Protobuf's JSON mapping to the bytes after the schema id. The default message is the first one.
     pub fn encode(&self, message: Option<&str>, json: &str) -> Result<Vec<u8>, Invalid> {
-        encode::record(&self.pool, message, json, encode::rfc_3339)
+        encode::record(&self.pool, message, json, encode::Form::Mapping)
     }
 
-    /// Like [`Schema::encode`], but a `Timestamp` may have any form that a person types.
+    /// Like [`Schema::encode`], but a `Timestamp` may have any form that a person types, a well-known type
+    /// may be a plain message, and `@type` may name the message.
     pub fn encode_readable(&self, message: Option<&str>, json: &str) -> Result<Vec<u8>, Invalid> {
-        encode::record(&self.pool, message, json, ottla_base::typed_time::zoned)
+        encode::record(&self.pool, message, json, encode::Form::Readable)
     }
 
     /// Replaces the values that `rewriter` selects in the bytes after the schema id. If the id is in a header,
@@ -211,6 +212,12 @@ impl Schema {
     /// Returns the full name of the message that the indexes at the beginning of `payload` name.
     pub fn message_of(&self, mut payload: &[u8]) -> Option<&str> {
         indexes::messages(&self.pool, &mut payload).ok()?.first().map(|message| message.name.as_str())
+    }
+
+    /// Like [`Schema::message_of`], but `None` for the first message, and for one that `@type` cannot select.
+    pub fn later_message_of(&self, mut payload: &[u8]) -> Option<&str> {
+        let message = *indexes::messages(&self.pool, &mut payload).ok()?.first()?;
+        decode::first_instead_of(&self.pool, message).map(|_| message.name.as_str())
     }
 
     /// Returns the full name of the message that [`Schema::encode`] writes.

@@ -185,6 +185,12 @@ pub(crate) fn camel_case(name: &str) -> String {
     parts.fold(first, |name, part| name + &capitalized(part))
 }
 
+/// Reverses [`camel_case`] for a name in the usual style.
+pub(super) fn snake_case(name: &str) -> String {
+    let spelled = |letter: char| letter.is_ascii_uppercase().then_some('_').into_iter().chain([letter]);
+    String::from_iter(name.chars().flat_map(spelled)).to_ascii_lowercase()
+}
+
 pub(super) fn capitalized(word: &str) -> String {
     let mut letters = word.chars();
     letters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(letters).collect()

@@ -57,6 +57,20 @@ pub(super) fn read<'a>(
     Ok(values)
 }
 
+/// Whether [`read`] skips a field of these parts.
+pub(super) fn skips_any(message: &Message, parts: &[Raw<'_>]) -> bool {
+    parts.iter().any(|part| {
+        let (Raw::Bytes(bytes) | Raw::Group(bytes)) = *part else { return false };
+        wire::fields(bytes).any(|(number, raw)| !message.fields.get(&number).is_some_and(|field| fits(field, raw)))
+    })
+}
+
+/// Whether the value has the field's wire type, or is a packed list of such values.
+pub(super) fn fits(field: &Field, raw: Raw<'_>) -> bool {
+    let is_packed = field.label == Label::Repeated && field.is_number() && matches!(raw, Raw::Bytes(_));
+    is_packed || raw.wire_type() == wire_type(field)
+}
+
 pub(crate) fn wire_type(field: &Field) -> u64 {
     match field.kind {
         Type::Double | Type::Fixed64 | Type::Sfixed64 => wire::FIXED64,

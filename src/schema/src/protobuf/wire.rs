@@ -38,6 +38,21 @@ pub(super) fn field<'a>(bytes: &mut &'a [u8]) -> Result<(i32, Raw<'a>), Invalid>
     Ok((number, if wire_type == GROUP { group(bytes, number)? } else { value(bytes, wire_type)? }))
 }
 
+/// Returns the fields up to the first malformed one.
+pub(super) fn fields(mut bytes: &[u8]) -> impl Iterator<Item = (i32, Raw<'_>)> {
+    std::iter::from_fn(move || if bytes.is_empty() { None } else { field(&mut bytes).ok() })
+}
+
+/// Whether the bytes are nothing but well-formed fields.
+pub(super) fn is_message(mut bytes: &[u8]) -> bool {
+    while !bytes.is_empty() {
+        if field(&mut bytes).is_err() {
+            return false;
+        }
+    }
+    true
+}
+
 fn key(bytes: &mut &[u8]) -> Result<(i32, u64), Invalid> {
     match varint(bytes)? {
         key @ 8..=0xffff_ffff => Ok(((key >> 3) as i32, key & 7)),

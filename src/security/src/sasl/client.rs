@@ -1,6 +1,6 @@
 //! The client side of SASL, which tools and nodes use to authenticate to a node.
 
-use super::{Mechanism, aws, oauthbearer, scram};
+use super::{Accounts, Mechanism, aws, oauthbearer, scram};
 use crate::kerberos::initiator::{self, Initiator};
 use crate::kerberos::options::Options;
 use crate::{Keys, Result, is_equal};
@@ -117,6 +117,30 @@ impl Client {
 
     pub fn mechanism(&self) -> &'static str {
         self.mechanism
+    }
+
+    /// Whether the mechanism is SCRAM, in which the server also proves that it knows the user's credential.
+    pub fn is_scram(&self) -> bool {
+        matches!(&*self.secret, Secret::Password(Password { mechanism: Mechanism::Scram(_), .. }))
+    }
+
+    /// Whether both clients log in with the same mechanism, user name and password.
+    pub fn has_password_of(&self, other: &Client) -> bool {
+        let (Secret::Password(one), Secret::Password(other)) = (&*self.secret, &*other.secret) else { return false };
+        (one.mechanism, &one.user, one.is_token) == (other.mechanism, &other.user, other.is_token)
+            && is_equal(one.password.as_bytes(), other.password.as_bytes())
+    }
+
+    /// Whether this is a SCRAM user's login that `accounts` would reject. It may hash the password.
+    pub fn is_rejected_by(&self, accounts: &impl Accounts) -> bool {
+        let Secret::Password(own @ Password { mechanism: Mechanism::Scram(hash), is_token: false, .. }) = &*self.secret
+        else {
+            return false;
+        };
+        accounts.user(*hash, &own.user).is_none_or(|known| {
+            let keys = hash.keys(&own.salted(*hash, known.salt, known.iterations));
+            keys.is_none_or(|(stored_key, _)| !is_equal(&stored_key, &known.stored_key))
+        })
     }
 
     /// Whether the client logs in to Amazon MSK with IAM, by either mechanism.

@@ -17,7 +17,8 @@ const HANDLER: &str = "sasl.server.callback.handler.class";
 const SIGNED: &str = "OAuthBearerValidatorCallbackHandler";
 const UNSECURED: &str = "OAuthBearerUnsecuredValidatorCallbackHandler";
 const JWKS: &str = "sasl.oauthbearer.jwks.endpoint.url";
-const LOGGER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
+/// The logger of the warnings about tokens.
+pub const LOGGER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
 /// The maximum size of a token, which is parsed before its sender is authenticated.
 pub(crate) const TOKEN_BYTES_MAX: usize = 128 * 1024;
 /// Kafka converts a session's lifetime to nanoseconds, and closes the connection if that overflows.
@@ -74,6 +75,15 @@ impl Jwt<'_> {
         let claim = &self.claims[claim];
         claim == text || claim.as_array().is_some_and(|all| all.iter().any(|one| one == text))
     }
+}
+
+/// The rejection of a token.
+#[derive(Debug)]
+pub(super) struct InvalidToken {
+    /// The error for the client (RFC 7628).
+    pub status: String,
+    /// The reason, for the log.
+    pub why: &'static str,
 }
 
 pub(super) struct Validator {
@@ -187,16 +197,9 @@ impl Validator {
         })
     }
 
-    /// Validates a token, and returns its user. The error is sent to the client.
-    pub(super) fn validate(&self, token: &str, wall_ms: i64) -> std::result::Result<Identity, String> {
-        let invalid = |why: &str| {
-            tracing::warn!(
-                target: LOGGER,
-                "Could not validate the access token: {why}. The login is rejected. Check the client's token against \
-                 the listener's OAUTHBEARER settings."
-            );
-            r#"{"status":"invalid_token"}"#.to_owned()
-        };
+    /// Validates a token, and returns its user.
+    pub(super) fn validate(&self, token: &str, wall_ms: i64) -> std::result::Result<Identity, InvalidToken> {
+        let invalid = |why| InvalidToken { status: r#"{"status":"invalid_token"}"#.to_owned(), why };
         let jwt = Jwt::parse(token).ok_or_else(|| invalid("it is not a JWT"))?;
         let identity = self.check_claims(&jwt, wall_ms).map_err(invalid)?;
         if let Some(why) = self.rejection_by_kafka(&jwt, wall_ms) {
@@ -204,7 +207,8 @@ impl Validator {
         }
         match &self.kind {
             Kind::Unsecured { scopes } if !scopes.iter().all(|scope| jwt.has(&self.scope_claim, scope)) => {
-                Err(format!(r#"{{"status":"insufficient_scope", "scope":"[{}]"}}"#, scopes.join(", ")))
+                let status = format!(r#"{{"status":"insufficient_scope", "scope":"[{}]"}}"#, scopes.join(", "));
+                Err(InvalidToken { status, why: "it is missing a required scope" })
             }
             _ => Ok(identity),
         }

@@ -3,7 +3,8 @@
 //! `server` and `client` are the two sides. `scram` and `oauthbearer` have the messages of both. `jwt` validates tokens
 //! with the keys from `jwks`, and `tokens` refreshes a client's own token. `strimzi` implements Strimzi's OAuth
 //! classes, and `gssapi` is Kerberos on a listener. `syntax` has Kafka's rules for the unused parts. `grant`
-//! configures how tokens are fetched, and `aws` is a tool's login to Amazon MSK.
+//! configures how tokens are fetched, and `aws` is a tool's login to Amazon MSK. `verified` spares HTTP requests
+//! the hashing of a password that has matched before.
 
 pub mod aws;
 mod client;
@@ -20,10 +21,12 @@ mod syntax;
 #[cfg(test)]
 mod tests;
 mod tokens;
+mod verified;
 
 pub use client::{Attempt, Client};
 pub use grant::Grant;
 pub use gssapi::{BEFORE_CONTENTS, Replays};
+pub use jwt::LOGGER as TOKEN_LOGGER;
 pub use scram::Credential;
 pub use server::{Accounts, Exchange, Identity, LoginFailure, Server, Step, Token};
 pub use strimzi::{Inquiry, PRINCIPAL_BUILDER as STRIMZI_PRINCIPAL_BUILDER};

@@ -1,8 +1,9 @@
 //! The server side of SASL for one listener.
 
-use super::jwt::Validator;
+use super::jwt::{InvalidToken, Validator};
 use super::scram::{self, Credential};
 use super::strimzi::{self, Inquiry};
+use super::verified::Verified;
 use super::{Mechanism, gssapi, oauthbearer, syntax};
 use crate::{Keys, Result, is_equal};
 use ottla_base::scram::ScramMechanism;
@@ -74,6 +75,7 @@ pub(super) const OTHER_USER: &str = "Client requested an authorization id that i
 #[derive(Debug)]
 pub struct Server {
     enabled: Vec<Arc<Enabled>>,
+    verified: Verified,
     /// `sasl.server.max.receive.size`.
     pub frame_bytes_max: usize,
 }
@@ -129,6 +131,7 @@ impl Server {
         });
         Ok(Server {
             enabled: enabled.collect::<Result<_>>()?,
+            verified: Verified::new(),
             frame_bytes_max: keys.number("sasl.server.max.receive.size")?,
         })
     }
@@ -138,25 +141,39 @@ impl Server {
     }
 
     /// Whether PLAIN or SCRAM would accept this user and password. With SCRAM it takes milliseconds, also for a user
-    /// that does not exist.
+    /// that does not exist, unless the server [recognizes](Server::recognizes) the password.
     pub fn has_password(&self, user: &str, password: &str, accounts: &dyn Accounts) -> bool {
+        let matches_credential = |enabled: &Arc<Enabled>| {
+            let Check::Scram(hash, _) = enabled.check else { return false };
+            let known = credential_of(hash, user, accounts);
+            let keys = hash.keys(&hash.salted_password(password, &known.salt, known.iterations));
+            let is_correct = keys.is_some_and(|(stored_key, _)| is_equal(&stored_key, &known.stored_key));
+            if is_correct {
+                self.verified.insert(hash, &known, password);
+            }
+            is_correct
+        };
+        self.recognizes(user, password, accounts) || self.enabled.iter().any(matches_credential)
+    }
+
+    /// Whether this is a PLAIN user's password, or has matched the user's current SCRAM credential before. It takes
+    /// microseconds. If it fails, the caller must run [`Server::has_password`], which also keeps guessing slow.
+    pub fn recognizes(&self, user: &str, password: &str, accounts: &dyn Accounts) -> bool {
         self.enabled.iter().any(|enabled| match &enabled.check {
             Check::Passwords(users) => plain(users, &format!("\0{user}\0{password}")).is_ok(),
-            Check::Scram(hash, _) => {
-                let nobody = || Credential { iterations: ScramMechanism::MIN_ITERATIONS, ..Credential::default() };
-                let known = accounts.user(*hash, user).unwrap_or_else(nobody);
-                let keys = hash.keys(&hash.salted_password(password, &known.salt, known.iterations));
-                keys.is_some_and(|(stored_key, _)| is_equal(&stored_key, &known.stored_key))
-            }
+            Check::Scram(hash, _) => self.verified.contains(*hash, &credential_of(*hash, user, accounts), password),
             Check::Tokens(_) | Check::Strimzi(_) | Check::Tickets(_) => false,
         })
     }
 
     /// Returns the user that OAUTHBEARER would authenticate with this token. It may block on an identity provider, so
-    /// async tasks must not call it.
-    pub fn user_of_token(&self, token: &str, wall_ms: i64) -> Option<String> {
+    /// async tasks must not call it. `on_invalid` gets the reason as from [`Exchange::why_token_is_invalid`].
+    pub fn user_of_token(&self, token: &str, wall_ms: i64, on_invalid: impl Fn(&'static str)) -> Option<String> {
         self.enabled.iter().find_map(|enabled| match &enabled.check {
-            Check::Tokens(validator) => validator.validate(token, wall_ms).ok().map(|identity| identity.user),
+            Check::Tokens(validator) => {
+                let validated = validator.validate(token, wall_ms).inspect_err(|invalid| on_invalid(invalid.why));
+                validated.ok().map(|identity| identity.user)
+            }
             Check::Strimzi(validator) => validator.validate_blocking(token, wall_ms).ok().map(|identity| identity.user),
             Check::Passwords(_) | Check::Scram(..) | Check::Tickets(_) => None,
         })
@@ -247,6 +264,12 @@ impl Enabled {
     }
 }
 
+/// A user that does not exist gets a credential that no password matches, so that a check takes as long as for others.
+fn credential_of(hash: ScramMechanism, user: &str, accounts: &dyn Accounts) -> Credential {
+    let nobody = || Credential { iterations: ScramMechanism::MIN_ITERATIONS, ..Credential::default() };
+    accounts.user(hash, user).unwrap_or_else(nobody)
+}
+
 fn hashed(password: &str) -> Vec<u8> {
     ScramMechanism::Sha256.hash(password.as_bytes())
 }
@@ -261,8 +284,8 @@ enum State {
     First,
     Scram(Box<scram::Challenged>),
     Gssapi(Box<gssapi::Login>),
-    /// The token was rejected with this status, which the client must acknowledge.
-    Rejected(String),
+    /// The token was rejected, which the client must acknowledge.
+    Rejected(InvalidToken),
     /// Introspection of the first message's token has started.
     Introspecting(strimzi::Reply),
     Finished,
@@ -286,6 +309,11 @@ impl Exchange {
     pub fn session_ms(&self, identity: &Identity, wall_ms: i64) -> Option<i64> {
         let configured = Some(self.enabled.session_ms_max).filter(|ms| *ms > 0);
         identity.expiry_ms.map(|end| end.saturating_sub(wall_ms).max(0)).into_iter().chain(configured).min()
+    }
+
+    /// Returns the reason for the log, if the last step's challenge reports that Kafka's handler rejects the token.
+    pub fn why_token_is_invalid(&self) -> Option<&'static str> {
+        if let State::Rejected(invalid) = &self.state { Some(invalid.why) } else { None }
     }
 
     /// Whether the next message has to go through [`Exchange::inquire`].
@@ -329,8 +357,9 @@ impl Exchange {
                     oauthbearer::read_first(message?).ok_or(LoginFailure::InvalidCredentials)?;
                 match validator.validate(token, wall_ms) {
                     Ok(identity) => check_authorization_id(identity, authorization_id),
-                    Err(status) => {
-                        self.state = State::Rejected(status.clone());
+                    Err(invalid) => {
+                        let status = invalid.status.clone();
+                        self.state = State::Rejected(invalid);
                         Ok(Step::Challenge(status.into()))
                     }
                 }
@@ -339,7 +368,7 @@ impl Exchange {
             (State::Introspecting(reply), Check::Strimzi(validator)) => {
                 by_strimzi(validator, message?, Some(&reply), wall_ms)
             }
-            (State::Rejected(status), _) => Err(LoginFailure::Reported(status)),
+            (State::Rejected(invalid), _) => Err(LoginFailure::Reported(invalid.status)),
             (State::Gssapi(mut login), Check::Tickets(listener)) => {
                 let step = listener.step(&mut login, bytes, wall_ms)?;
                 if matches!(step, Step::Challenge(_)) {

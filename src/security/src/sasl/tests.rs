@@ -94,6 +94,44 @@ fn only_the_correct_secret_authenticates_a_user() {
     }
 }
 
+/// The credential of the user `alice`, if she exists.
+struct Alice(Option<Credential>);
+
+impl Accounts for Alice {
+    fn user(&self, _: ScramMechanism, name: &str) -> Option<Credential> {
+        self.0.clone().filter(|_| name == "alice")
+    }
+
+    fn token(&self, _: ScramMechanism, _: &str) -> Option<Token> {
+        None
+    }
+}
+
+#[test]
+fn only_a_password_that_has_matched_the_current_credential_is_recognized() {
+    let server = Server::new(&listener(SCRAM, &[])).unwrap();
+    let alice = Alice(Some(SECRET.clone()));
+    assert!(!server.recognizes("alice", "secret", &alice));
+    assert!(server.has_password("alice", "secret", &alice));
+    assert!(server.recognizes("alice", "secret", &alice));
+
+    let other_key = Credential { stored_key: vec![0; 32], ..SECRET.clone() };
+    let other_salt = Credential { salt: vec![0; SECRET.salt.len()], ..SECRET.clone() };
+    let other_iterations = Credential { iterations: 1, ..SECRET.clone() };
+    for (case, user, password, credential) in [
+        ("wrong password", "alice", "other", Some(SECRET.clone())),
+        ("other user", "bob", "secret", Some(SECRET.clone())),
+        ("deleted", "alice", "secret", None),
+        ("other key", "alice", "secret", Some(other_key)),
+        ("other salt", "alice", "secret", Some(other_salt)),
+        ("other iterations", "alice", "secret", Some(other_iterations)),
+    ] {
+        let accounts = Alice(credential);
+        assert!(!server.has_password(user, password, &accounts), "{case}");
+        assert!(!server.recognizes(user, password, &accounts), "{case}");
+    }
+}
+
 #[test]
 fn an_authorization_id_of_another_user_is_rejected() {
     let returned = |result: std::result::Result<Identity, LoginFailure>| matches!(result, Err(LoginFailure::Reported(why)) if why.contains("authorization id"));
@@ -358,7 +396,7 @@ fn fuzz_tokens() {
     let claims = br#"{"sub":"carol","name":"\ud83d \\ \ud83d\ude00","iat":1e3,"exp":2000000000.5,"scope":["a"]}"#;
     let user_of = |parts: &[Vec<u8>; 2]| {
         let [header, claims] = parts.each_ref().map(|part| URL_SAFE_NO_PAD.encode(part));
-        server.user_of_token(&format!("{header}.{claims}."), NOW_MS)
+        server.user_of_token(&format!("{header}.{claims}."), NOW_MS, |_| ())
     };
     let good = [header.to_vec(), claims.to_vec()];
     assert_eq!(user_of(&good).as_deref(), Some("carol"));

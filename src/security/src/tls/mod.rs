@@ -68,6 +68,8 @@ pub struct Client {
     config: Arc<ClientConfig>,
     identities: Arc<Identities>,
     servers: Arc<Trust>,
+    /// Whether the server's certificate must name its host.
+    pub(crate) checks_names: bool,
 }
 
 impl Server {
@@ -185,7 +187,7 @@ impl Client {
             .dangerous()
             .with_custom_certificate_verifier(servers.clone())
             .with_client_cert_resolver(identities.clone());
-        Ok(Client { config: Arc::new(config), identities, servers })
+        Ok(Client { config: Arc::new(config), identities, servers, checks_names })
     }
 
     pub fn config(&self) -> Arc<ClientConfig> {

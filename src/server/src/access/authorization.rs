@@ -5,13 +5,14 @@
 //! Controller listeners are open before the node has caught up with the metadata. Until then only super users are
 //! served, as in Kafka. Requests between nodes are authorized by the ACLs of the node's own log meanwhile: that is how
 //! it catches up. An empty log does not show that there are no ACLs, so `allow.everyone.if.no.acl.found` does not count
-//! then.
+//! until the node has caught up, or has borrowed the ACLs of another controller.
 
 use ottla_base::errors::KafkaError;
 use ottla_config::{BrokerConfig, ConfigError, keys};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::acl::host::java_text;
 use ottla_metadata::acl::{Authorizer, Operation, Principal, Resource, Rule};
+use ottla_metadata::audit::Requester;
 use ottla_protocol::api::{Api, PEER};
 use parking_lot::RwLock;
 use std::fmt::{self, Write};
@@ -26,6 +27,13 @@ pub struct Caller {
     /// The client's address in canonical form: an IPv4-mapped IPv6 address is stored as IPv4.
     pub address: IpAddr,
     pub has_delegation_token: bool,
+}
+
+impl Caller {
+    /// Returns the caller as the audit log names it.
+    pub fn requester(&self, client_id: &str) -> Requester {
+        Requester { principal: self.principal.to_string(), address: self.address, client_id: client_id.to_owned() }
+    }
 }
 
 /// Selects whether a denial is logged at INFO or only at TRACE level.
@@ -86,6 +94,11 @@ impl Authorization {
         state.authorizer.follow(image);
         state.is_recent |= is_recent;
         state.began_empty.get_or_insert(image.metadata_version().is_none());
+    }
+
+    /// Notes that the ACLs in effect are the cluster's, although this node may have started without metadata.
+    pub(super) fn note_borrowed_acls(&self) {
+        self.0.write().began_empty = Some(false);
     }
 
     /// Checks and logs whether `caller` may perform `operation` on `resource`. A denial returns the authorization error

@@ -5,7 +5,7 @@
 //! connections instead.
 
 use super::settings::{Component, RawSettings, Reason, ResolvedSettings};
-use ottla_config::{ConfigError, SecurityProtocol, keys};
+use ottla_config::{BrokerConfig, ConfigError, SecurityProtocol, keys};
 use ottla_security::{Credentials, Keys, sasl, tls};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -109,6 +109,38 @@ pub(super) struct Outbound {
     sasl: Slot<sasl::Client>,
 }
 
+/// The nodes that outbound connections go to.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Peers {
+    Controllers,
+    Brokers,
+}
+
+impl Peers {
+    /// Returns their listener and the setting with the SASL mechanism, or `None` if the node connects to none of them.
+    fn settings(self, config: &BrokerConfig) -> Option<(&str, &'static str)> {
+        match self {
+            Peers::Controllers => {
+                Some((config.controller_listener_names.first()?, keys::SASL_MECHANISM_CONTROLLER_PROTOCOL.name))
+            }
+            Peers::Brokers if config.roles.broker => {
+                Some((&config.inter_broker_listener, keys::SASL_MECHANISM_INTER_BROKER_PROTOCOL.name))
+            }
+            Peers::Brokers => None,
+        }
+    }
+
+    /// Builds the login for these nodes, if its mechanism is SCRAM. This call blocks.
+    pub(super) fn scram_login(self, resolved: &ResolvedSettings<'_>) -> Option<sasl::Client> {
+        let (listener, mechanism_key) = self.settings(resolved.config)?;
+        let made = resolved.make(listener, Component::Sasl, |keys| {
+            let is_scram = keys.get(mechanism_key).is_some_and(|name| name.starts_with("SCRAM-"));
+            is_scram.then(|| sasl::Client::new(keys, mechanism_key)).transpose()
+        });
+        made.inspect_err(|reason| tracing::debug!("cannot reload the login of {listener}: {}", reason.for_log)).ok()?
+    }
+}
+
 /// The TLS and SASL state of all listeners and outbound connections (Kafka's `ChannelBuilder`s).
 #[derive(Debug, Default)]
 pub(super) struct ChannelBuilders {
@@ -134,13 +166,10 @@ impl ChannelBuilders {
             let before = self.listeners.get(name).filter(|before| before.protocol == Some(protocol));
             next.listeners.insert(name.clone(), change.inbound(name, protocol, &before.cloned().unwrap_or_default()));
         }
-        if let Some(name) = config.controller_listener_names.first() {
-            let mechanism = keys::SASL_MECHANISM_CONTROLLER_PROTOCOL.name;
+        if let Some((name, mechanism)) = Peers::Controllers.settings(config) {
             next.to_controllers = change.outbound(name, mechanism, &self.to_controllers);
         }
-        if config.roles.broker {
-            let name = &config.inter_broker_listener;
-            let mechanism = keys::SASL_MECHANISM_INTER_BROKER_PROTOCOL.name;
+        if let Some((name, mechanism)) = Peers::Brokers.settings(config) {
             next.to_brokers = change.outbound(name, mechanism, &self.to_brokers);
             for component in [Component::Sasl, Component::Tls] {
                 change.between_brokers(name, component, self, &mut next);

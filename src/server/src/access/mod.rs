@@ -1,11 +1,14 @@
 //! A node's security: TLS and logins of its listeners ([`listeners`], built from `settings`), the users that may
 //! log in ([`accounts`]), and what they may do ([`authorization`]). [`scrapers`] may read only the metrics.
+//! A controller that is behind gets users and ACLs by [`borrowing`], and `known` decides which ones apply.
 //!
 //! Owner: the metadata publisher changes it; connections read it. One thread retries the dynamic settings that could
 //! not be applied. Another reloads the Kubernetes Secrets that applied settings refer to.
 
 pub(crate) mod accounts;
 pub mod authorization;
+pub mod borrowing;
+mod known;
 pub mod listeners;
 pub(crate) mod scrapers;
 mod settings;
@@ -14,10 +17,12 @@ use crate::peers::Dialer;
 use accounts::Accounts;
 use arc_swap::ArcSwap;
 use authorization::Authorization;
-use listeners::{ChannelBuilders, Fault, Guard, Outcome, Phase};
+use known::Known;
+use listeners::{ChannelBuilders, Fault, Guard, Outcome, Peers, Phase};
 use ottla_base::sync::Mutex;
 use ottla_config::{BrokerConfig, ConfigError, Origin, dynamic, providers};
 use ottla_metadata::MetadataImage;
+use ottla_metadata::access::Position;
 use ottla_security::JavaOptions;
 use ottla_security::sasl::Replays;
 use scrapers::Scrapers;
@@ -51,6 +56,8 @@ pub struct Security {
     /// Whether a thread is about to reload the Kubernetes objects.
     is_refresh_due: AtomicBool,
     has_caught_up: AtomicBool,
+    /// Held while `accounts` and `authorization` change.
+    known: Mutex<Known>,
     /// Opens connections to other brokers.
     pub brokers: Arc<Dialer>,
     /// Opens connections to controllers.
@@ -111,6 +118,7 @@ impl Security {
             of_kubernetes: Mutex::default(),
             is_refresh_due: AtomicBool::new(false),
             has_caught_up: AtomicBool::new(false),
+            known: Mutex::default(),
             brokers: Arc::default(),
             controllers: Arc::default(),
             accounts: Accounts::new(config),
@@ -300,10 +308,67 @@ impl Security {
     /// committed before this process began.
     pub fn follow(&self, image: &Arc<MetadataImage>, is_recent: bool) {
         self.has_caught_up.fetch_or(is_recent, Ordering::Release);
+        let mut known = self.known.lock();
+        known.follow(image, is_recent);
+        self.apply_access(&known, is_recent);
+    }
+
+    fn apply_access(&self, known: &Known, is_recent: bool) {
         if let Some(authorization) = &self.authorization {
-            authorization.follow(image, is_recent);
+            authorization.follow(known.latest(), is_recent);
         }
-        self.accounts.follow(image);
+        self.accounts.follow(known.latest());
+    }
+
+    /// Returns the position of the metadata whose users and ACLs apply.
+    fn position(&self) -> Position {
+        self.known.lock().latest().position()
+    }
+
+    /// Applies the users and ACLs of another controller, if they are later. Returns whether they are.
+    fn borrow_access(&self, image: MetadataImage) -> bool {
+        let mut known = self.known.lock();
+        let is_later = known.borrow(image);
+        if is_later {
+            self.apply_access(&known, false);
+            self.authorization.iter().for_each(Authorization::note_borrowed_acls);
+        }
+        is_later
+    }
+
+    /// Returns to the node's own users and ACLs, if it has caught up. Returns whether it has.
+    fn forget_borrowed(&self) -> bool {
+        let mut known = self.known.lock();
+        let is_forgotten = known.forget_borrowed();
+        self.apply_access(&known, false);
+        is_forgotten
+    }
+
+    /// Returns this node's metadata, if a controller at `position` can borrow its users and ACLs.
+    pub(crate) fn lend_access(&self, position: Position) -> Option<Arc<MetadataImage>> {
+        self.known.lock().lend(position)
+    }
+
+    /// Lets the node take a new SCRAM password from the configuration that `read` returns, when the one in use is
+    /// revoked or rejected. No other setting is taken from it. `read` may block.
+    pub fn reload_logins_with(self: &Arc<Self>, read: impl Fn() -> Option<BrokerConfig> + Send + Sync + 'static) {
+        let read = Arc::new(read);
+        for (dialer, peers) in [(&self.controllers, Peers::Controllers), (&self.brokers, Peers::Brokers)] {
+            let (security, read) = (Arc::downgrade(self), Arc::clone(&read));
+            let of_check = security.clone();
+            let read_login = move || {
+                let (config, security) = (read()?, security.upgrade()?);
+                peers.scram_login(&ResolvedSettings::new(&config, &security.around))
+            };
+            dialer
+                .reload_login_with(read_login, move |login| of_check.upgrade().is_some_and(|it| it.is_revoked(login)));
+        }
+    }
+
+    /// A node that has not caught up may have a newer password in its files than in its metadata.
+    fn is_revoked(&self, login: &ottla_security::sasl::Client) -> bool {
+        // The time matters only for delegation tokens, which are not judged.
+        self.has_caught_up.load(Ordering::Acquire) && login.is_rejected_by(&self.accounts.at(0))
     }
 }
 

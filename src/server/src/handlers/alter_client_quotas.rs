@@ -40,8 +40,7 @@ async fn handle(context: RequestContext, request: AlterClientQuotasRequest) -> A
     let entities: Vec<Entity> = alterations.iter().map(|a| a.entity.clone()).collect();
     let unknown_hosts = unknown_hosts(&entities).await;
     let asked = AlterClientQuotas { alterations, unknown_hosts, validate_only: request.validate_only };
-    let results = match context.node().controller.request_and_apply(Request::AlterClientQuotas(asked), TIMEOUT_MS).await
-    {
+    let results = match context.decide(Request::AlterClientQuotas(asked), TIMEOUT_MS).await {
         Ok(Response::AlterClientQuotas(results)) => results,
         other => entities.into_iter().zip(std::iter::repeat(failure_of(other))).collect(),
     };

@@ -40,7 +40,7 @@ async fn handle(
     // Kafka's controller skips an empty request, so its error message stays empty rather than null.
     response.error_message = is_for_nothing.then(|| text(""));
     response.allow_replication_factor_change = may_change_factor;
-    let results = match context.node().controller.request_and_apply(asked, request.timeout_ms).await {
+    let results = match context.decide(asked, request.timeout_ms).await {
         Ok(Response::AlterPartitionReassignments(results)) => results,
         other => {
             let error = failure_of(other);

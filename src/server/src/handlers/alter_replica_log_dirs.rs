@@ -11,7 +11,7 @@
 //! - If a partition is named twice, its last entry counts.
 
 use super::{RequestContext, topic_name, typed_api};
-use ottla_base::errors::KafkaError;
+use ottla_metadata::audit::{PartitionOf, Quoted};
 use ottla_protocol::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
 };
@@ -36,11 +36,15 @@ fn alter(context: &RequestContext, request: &AlterReplicaLogDirsRequest) -> Alte
     let node = context.node();
     let image = node.metadata.image();
     let mut response = AlterReplicaLogDirsResponse::default();
+    let mut moved = Vec::new();
     for ((topic, index), path) in wanted {
         let altered = node.replicas.alter_log_dir(topic, index, path, &image);
         let mut partition = AlterReplicaLogDirPartitionResult::default();
         partition.partition_index = index;
-        partition.error_code = altered.err().map_or(0, KafkaError::code);
+        match altered {
+            Ok(old) => moved.extend(old.map(|old| (PartitionOf(topic, index), old, path))),
+            Err(error) => partition.error_code = error.code(),
+        }
         match response.results.last_mut().filter(|last| last.topic_name.as_str() == topic) {
             Some(last) => last.partitions.push(partition),
             None => {
@@ -50,6 +54,13 @@ fn alter(context: &RequestContext, request: &AlterReplicaLogDirsRequest) -> Alte
             }
         }
     }
+    context.audit(|entry| {
+        for (partition, old, new) in moved {
+            let old = old.to_string_lossy();
+            let (id, old, new) = (node.id, Quoted(&old), Quoted(new));
+            entry.add(format_args!("changed the log directory of {partition} on broker {id} from {old} to {new}"));
+        }
+    });
     // Sort the topics by their first appearance in the request.
     let mut first: BTreeMap<&str, usize> = BTreeMap::new();
     for (at, topic) in request.dirs.iter().flat_map(|dir| &dir.topics).enumerate() {

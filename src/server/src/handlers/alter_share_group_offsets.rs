@@ -6,11 +6,14 @@
 //! - The response waits until the group has recorded that the partitions are initialized. In Kafka a member that joins
 //!   at once may not get them.
 
+use super::offset_resets;
+use super::share_groups::PersisterRequest;
 use super::{RequestContext, ResponseBudget, share_groups, text, topic_name, typed_api, with_default_message};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::ZERO_UUID;
 use ottla_coordinator::group::share::api::{Operation, OperationResult, Start};
 use ottla_metadata::acl::{Operation as AclOperation, Resource};
+use ottla_metadata::audit::{PartitionOf, Quoted};
 use ottla_protocol::messages::alter_share_group_offsets_response::{
     AlterShareGroupOffsetsResponsePartition as Partition, AlterShareGroupOffsetsResponseTopic as Topic,
 };
@@ -92,7 +95,21 @@ async fn set(context: &RequestContext, group_id: &str, starts: &[Start]) -> Resu
     else {
         return Err(ApiError::bare(KafkaError::UnknownServerError));
     };
+    let summaries = Vec::from_iter(starts.iter().map(|it| (it.topic_id, it.partition, PersisterRequest::Summary)));
+    let old = share_groups::run(node, group_id, summaries).await;
     let failures = share_groups::initialize(node, group_id, epoch, starts).await;
+    context.audit(|entry| {
+        let image = node.metadata.image();
+        for (at, start) in starts.iter().enumerate().filter(|(at, _)| failures[*at].is_none()) {
+            let partition = PartitionOf(image.topic_name(start.topic_id).map_or("", |name| name), start.partition);
+            let old = old.get(at).and_then(|summary| summary.as_ref().ok()?.as_ref());
+            let (old, new) = (offset_resets::shown(old.map(|summary| summary.start_offset)), start.offset);
+            entry.add(format_args!(
+                "reset the offset of share group {} in {partition} from {old} to {new}",
+                Quoted(group_id)
+            ));
+        }
+    });
     // Leave the group's record of failed partitions unchanged, because their state may have been written despite the
     // error.
     let done: Vec<Start> =

@@ -39,7 +39,7 @@ async fn handle(
         deleted.chain(asked.upsertions.iter().map(|upsertion| &upsertion.user)).cloned().collect()
     };
     let asked = Request::AlterUserScramCredentials(asked);
-    let results = match context.node().controller.request_and_apply(asked, TIMEOUT_MS).await {
+    let results = match context.decide(asked, TIMEOUT_MS).await {
         Ok(Response::AlterUserScramCredentials(results)) => results,
         other => users.into_iter().zip(std::iter::repeat(failure_of(other))).collect(),
     };

@@ -8,12 +8,14 @@
 use super::{RequestContext, extra_settings, failure_of, owner_of_config, with_default_message};
 use crate::node::Node;
 use crate::node::configs::DynamicMaps;
+use crate::telemetry::audit;
 use crate::telemetry::loggers::{PROCESS, Rejected};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_config::BrokerConfig;
 use ottla_config::dynamic::{self, BrokerResource, Change};
 use ottla_controller::duplicates;
 use ottla_metadata::acl::{Operation, Resource};
+use ottla_metadata::audit::{OrUnset, Quoted};
 use ottla_metadata::image::ConfigResource;
 use ottla_metadata::requests::{AlterConfigOp, AlterConfigs, IncrementalAlterConfigs, OpType, Request, Response, Via};
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,7 +73,6 @@ async fn alter_at_controller(
     validate_only: bool,
 ) -> Vec<(ConfigResource, ApiError)> {
     let mut asked = Vec::with_capacity(alterations.len());
-    let node = context.node();
     let mut returned = Vec::new();
     let topics = alterations.iter().map(|it| &it.resource).filter(|it| it.resource_type == ConfigResource::TOPIC);
     let repeated = duplicates(topics.map(|topic| topic.name.as_str()));
@@ -92,7 +93,7 @@ async fn alter_at_controller(
             Form::Incremental => {
                 let allowed =
                     context.authorize(Operation::ClusterAction, Resource::Cluster).map_err(with_default_message);
-                let altered = allowed.and_then(|()| alter_logger(node, alteration, validate_only));
+                let altered = allowed.and_then(|()| alter_logger(context, alteration, validate_only));
                 returned.push((resource.clone(), altered.err().unwrap_or(ApiError::NONE)));
             }
             Form::Complete => returned.push((resource.clone(), invalid("Unexpected resource type BROKER_LOGGER."))),
@@ -100,7 +101,7 @@ async fn alter_at_controller(
     }
     let via = if context.forwarded.is_some() { Via::Broker } else { Via::ControllerListener };
     let decided = match request(form, &asked, validate_only, via) {
-        Ok(change) => node.controller.request_and_apply(change, TIMEOUT_MS).await,
+        Ok(change) => context.decide(change, TIMEOUT_MS).await,
         Err(error) => Err(error),
     };
     let mut results = match decided {
@@ -135,7 +136,6 @@ async fn alter_at_broker(
     alterations: &[Alteration],
     validate_only: bool,
 ) -> Vec<ApiError> {
-    let node = context.node();
     let mut times: BTreeMap<&ConfigResource, usize> = BTreeMap::new();
     for alteration in alterations {
         *times.entry(&alteration.resource).or_default() += 1;
@@ -162,7 +162,7 @@ async fn alter_at_broker(
     if !asked.is_empty() {
         match request(form, &asked, validate_only, Via::Broker) {
             Err(error) => results.extend(asked.iter().map(|a| (&a.resource, error.clone()))),
-            Ok(change) => match node.controller.request_for(context.sender().as_ref(), change, TIMEOUT_MS).await {
+            Ok(change) => match context.decide(change, TIMEOUT_MS).await {
                 Ok(Response::IncrementalAlterConfigs(done)) => {
                     let mut done: BTreeMap<ConfigResource, ApiError> = done.into_iter().collect();
                     results.extend(asked.iter().filter_map(|a| Some((&a.resource, done.remove(&a.resource)?))));
@@ -221,21 +221,45 @@ async fn check(
         }
         ConfigResource::BROKER_LOGGER if form == Form::Incremental => {
             authorize(context, resource).map_err(|error| ApiError::bare(error.error))?;
-            alter_logger(node, alteration, validate_only).map(|()| Next::Done)
+            alter_logger(context, alteration, validate_only).map(|()| Next::Done)
         }
         other => Err(invalid(format!("Unknown resource type {other}"))),
     }
 }
 
 /// Changes the levels of this node's loggers (`RuntimeLoggerManager.applyChangesForResource`).
-fn alter_logger(node: &Node, alteration: &Alteration, validate_only: bool) -> Result<(), ApiError> {
-    check_logger_owner(node.id, &alteration.resource.name)?;
+fn alter_logger(context: &RequestContext, alteration: &Alteration, validate_only: bool) -> Result<(), ApiError> {
+    check_logger_owner(context.node().id, &alteration.resource.name)?;
     let changes: Vec<(&str, i8, Option<&str>)> =
         alteration.changes.iter().map(|c| (c.name.as_str(), c.op, c.value.as_deref())).collect();
-    PROCESS.alter(&changes, validate_only).map_err(|rejected| match rejected {
+    let error_of = |rejected: Rejected| match rejected {
         Rejected(KafkaError::UnknownServerError, _) => ApiError::bare(KafkaError::UnknownServerError),
         Rejected(error, text) => ApiError::new(error, text),
-    })
+    };
+    PROCESS.alter(&changes, true).map_err(error_of)?;
+    if validate_only {
+        return Ok(());
+    }
+    let levels = PROCESS.list();
+    let log = || {
+        context.audit(|entry| {
+            for (logger, op, level) in &changes {
+                let (old, new) = (levels.get(*logger).map(|level| level.name()), level.filter(|_| *op == SET));
+                if old != new {
+                    let (logger, old, new, id) = (Quoted(logger), OrUnset(old), OrUnset(new), context.node().id);
+                    entry.add(format_args!("changed the level of logger {logger} on node {id} from {old} to {new}"));
+                }
+            }
+        })
+    };
+    // Log first if possible, so that a change that silences the audit log is its last line.
+    let was_logged = audit::is_enabled();
+    log();
+    PROCESS.alter(&changes, false).map_err(error_of)?;
+    if !was_logged {
+        log();
+    }
+    Ok(())
 }
 
 /// Checks that a logger resource names this node (`RuntimeLoggerManager.validateResourceNameIsNodeId`).

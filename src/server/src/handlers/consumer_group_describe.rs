@@ -12,10 +12,12 @@ use ottla_coordinator::group::modern::{Described, DescribedMember, NamedPartitio
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::consumer_group_describe_response::{Assignment, DescribedGroup, Member, TopicPartitions};
 use ottla_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
+use std::sync::atomic::Ordering;
 
 typed_api!("ConsumerGroupDescribe", 0..=1, ConsumerGroupDescribeRequest, handle; Describe Group, Describe Topic);
 
 async fn handle(context: RequestContext, request: ConsumerGroupDescribeRequest) -> DescribedGroups {
+    context.connection.has_described_group.store(true, Ordering::Relaxed);
     let mut groups = DescribedGroups::default();
     let mut budget = ResponseBudget::new(&context);
     for id in &request.group_ids {

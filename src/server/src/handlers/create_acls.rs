@@ -21,7 +21,7 @@ pub(super) async fn change(context: &RequestContext, request: Request) -> Result
     if context.node().security.authorization.is_none() {
         return Err(ApiError::new(KafkaError::SecurityDisabled, "No Authorizer is configured."));
     }
-    context.node().controller.request_and_apply(request, TIMEOUT_MS).await
+    context.decide(request, TIMEOUT_MS).await
 }
 
 async fn handle(context: RequestContext, request: CreateAclsRequest) -> CreateAclsResponse {

@@ -60,18 +60,17 @@ async fn handle(context: RequestContext, request: CreatePartitionsRequest) -> Cr
         }
         response.throttle_time_ms = quota.throttle();
     }
-    let results =
-        match context.node().controller.request_and_apply(Request::CreatePartitions(asked), request.timeout_ms).await {
-            Ok(Response::CreatePartitions(results)) => {
-                let duplicate = ApiError::new(KafkaError::InvalidRequest, "Duplicate topic name.");
-                repeated.iter().map(|name| (name.to_string(), duplicate.clone())).chain(results).collect::<Vec<_>>()
-            }
-            other => {
-                let error = failure_of(other);
-                rejected.clear();
-                request.topics.iter().map(|t| (t.name.to_string(), error.clone())).collect()
-            }
-        };
+    let results = match context.decide(Request::CreatePartitions(asked), request.timeout_ms).await {
+        Ok(Response::CreatePartitions(results)) => {
+            let duplicate = ApiError::new(KafkaError::InvalidRequest, "Duplicate topic name.");
+            repeated.iter().map(|name| (name.to_string(), duplicate.clone())).chain(results).collect::<Vec<_>>()
+        }
+        other => {
+            let error = failure_of(other);
+            rejected.clear();
+            request.topics.iter().map(|t| (t.name.to_string(), error.clone())).collect()
+        }
+    };
     let results = results.into_iter().chain(rejected).map(|(name, error)| {
         CreatePartitionsTopicResult::default()
             .with_name(topic_name(name))

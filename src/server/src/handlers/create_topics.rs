@@ -75,7 +75,7 @@ async fn handle(context: RequestContext, request: CreateTopicsRequest) -> Create
         }
         response.throttle_time_ms = quota.throttle();
     }
-    let results = match node.controller.request_and_apply(Request::CreateTopics(asked), request.timeout_ms).await {
+    let results = match context.decide(Request::CreateTopics(asked), request.timeout_ms).await {
         Ok(Response::CreateTopics(results)) => results,
         other => return rejections::create_topics(&request, &failure_of(other)),
     };

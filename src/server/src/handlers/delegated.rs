@@ -51,7 +51,7 @@ pub(super) async fn handle(context: RequestContext, body: Bytes) -> Reply {
 async fn respond(context: &RequestContext, body: Bytes) -> Result<Bytes, KafkaError> {
     context.authorize(Operation::ClusterAction, Resource::Cluster)?;
     context.authorize(Operation::Alter, Resource::Cluster)?;
-    if *context.connection.listener != *context.node().config.inter_broker_listener {
+    if !context.connection.is_inter_broker() {
         return Err(KafkaError::ClusterAuthorizationFailed);
     }
     let body = repair::audit(ENVELOPE_KEY, 0, body).map_err(|_| KafkaError::InvalidRequest)?;

@@ -111,7 +111,7 @@ async fn create(context: RequestContext, request: CreateDelegationTokenRequest) 
         renewers,
         lifetime_ms_max: request.max_lifetime_ms,
     };
-    match context.node().controller.request_and_apply(Request::CreateToken(asked), TIMEOUT_MS).await {
+    match context.decide(Request::CreateToken(asked), TIMEOUT_MS).await {
         Ok(Response::TokenCreated { id, hmac, issue_ms, expiry_ms, max_ms }) => {
             let response = response.with_token_id(text(id)).with_hmac(hmac.0);
             response.with_issue_timestamp_ms(issue_ms).with_expiry_timestamp_ms(expiry_ms).with_max_timestamp_ms(max_ms)
@@ -129,7 +129,7 @@ async fn change(context: &RequestContext, change: TokenChange, hmac: Bytes, peri
         Err(error) => return (error.code(), -1),
     };
     let asked = Request::ChangeToken(ChangeToken { change, principal, hmac: Hmac(hmac), period_ms });
-    match context.node().controller.request_and_apply(asked, TIMEOUT_MS).await {
+    match context.decide(asked, TIMEOUT_MS).await {
         Ok(Response::TokenChanged { expiry_ms }) => (0, expiry_ms),
         other => (other.err().map_or(KafkaError::UnknownServerError, |error| error.error).code(), 0),
     }

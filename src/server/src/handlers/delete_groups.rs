@@ -9,38 +9,60 @@
 
 use super::{RequestContext, share_groups, text, typed_api};
 use ottla_base::errors::KafkaError;
-use ottla_coordinator::group::api::{GroupRequest, GroupResponse};
+use ottla_coordinator::group::api::GroupResponse;
 use ottla_metadata::acl::{Operation, Resource};
+use ottla_metadata::audit::Quoted;
 use ottla_protocol::messages::delete_groups_response::DeletableGroupResult;
 use ottla_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 
 typed_api!("DeleteGroups", 0..=3, DeleteGroupsRequest, handle; Delete Group);
 
+/// The number of deletions that wait for replication together.
+const DELETIONS_AT_ONCE: usize = 100;
+
 async fn handle(context: RequestContext, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let mut response = DeleteGroupsResponse::default();
     let mut seen = std::collections::BTreeSet::new();
-    for id in &request.groups_names {
-        let id = id.to_string();
-        if !seen.insert(id.clone()) {
-            continue;
+    let mut ids = Vec::from_iter(request.groups_names.iter().map(|id| id.as_str()));
+    ids.retain(|id| seen.insert(*id));
+    for ids in ids.chunks(DELETIONS_AT_ONCE) {
+        response.results.extend(delete(&context, ids).await);
+    }
+    context.audit(|entry| {
+        for deleted in response.results.iter().filter(|result| result.error_code == 0) {
+            entry.add(format_args!("deleted group {}", Quoted(&deleted.group_id)));
         }
-        let deleted = async {
-            context.authorize(Operation::Delete, Resource::Group(&id))?;
-            Box::pin(delete_share_states(&context, &id)).await?;
-            context.node().groups.request(&id, GroupRequest::DeleteGroups(vec![id.clone()])).await
-        };
+    });
+    response
+}
+
+async fn delete(context: &RequestContext, ids: &[&str]) -> Vec<DeletableGroupResult> {
+    // This comes first for all groups, so that it cannot wait for the deletion of an earlier one.
+    let mut prepared = Vec::new();
+    for id in ids {
+        prepared.push(match context.authorize(Operation::Delete, Resource::Group(id)) {
+            Ok(()) => Box::pin(delete_share_states(context, id)).await,
+            Err(error) => Err(error),
+        });
+    }
+    let mut submitted = Vec::new();
+    for (id, prepared) in ids.iter().zip(prepared) {
+        submitted.push(match prepared {
+            Ok(()) => Ok(context.node().groups.submit_deletion(id).await),
+            Err(error) => Err(error),
+        });
+    }
+    let mut results = Vec::new();
+    for (id, submitted) in ids.iter().zip(submitted) {
+        let deleted = async { submitted?.response().await };
         let error = match deleted.await {
             Ok(GroupResponse::DeleteGroups(results)) => results.first().map_or(KafkaError::None, |(_, error)| *error),
             Ok(_) => KafkaError::UnknownServerError,
             Err(error) => error,
         };
-        response.results.push(DeletableGroupResult {
-            group_id: text(id),
-            error_code: error.code(),
-            error_message: None,
-        });
+        results.push(DeletableGroupResult { group_id: text(*id), error_code: error.code(), error_message: None });
     }
-    response
+    results
 }
 
 async fn delete_share_states(context: &RequestContext, group_id: &str) -> Result<(), KafkaError> {

@@ -13,10 +13,12 @@ use crate::replica::Replica;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
 use ottla_metadata::acl::{Operation, Resource};
-use ottla_net::time::{self, Instant};
+use ottla_metadata::audit::PartitionOf;
+use ottla_net::time::Instant;
 use ottla_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use ottla_protocol::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
 use ottla_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,6 +42,20 @@ async fn handle(context: RequestContext, request: DeleteRecordsRequest) -> Delet
     };
     // Raise all log start offsets before waiting for any, so that followers learn them in the same fetches.
     let raised: Vec<_> = topics.into_iter().map(|(topic, allowed)| (topic, raise(topic, allowed))).collect();
+    context.audit(|entry| {
+        for (topic, partitions) in &raised {
+            for (index, started) in partitions {
+                if let Ok((_, Range { start, end })) = started
+                    && start < end
+                {
+                    let partition = PartitionOf(&topic.name, *index);
+                    entry.add(format_args!(
+                        "deleted records of {partition}, and moved its start offset from {start} to {end}"
+                    ));
+                }
+            }
+        }
+    });
     for (topic, partitions) in raised {
         let mut out = DeleteRecordsTopicResult::default().with_name(topic_name(topic.name.to_string()));
         for (index, started) in partitions {
@@ -47,7 +63,9 @@ async fn handle(context: RequestContext, request: DeleteRecordsRequest) -> Delet
             partition.partition_index = index;
             partition.low_watermark = -1;
             let followed = match started {
-                Ok((replica, start)) => wait_for_low_watermark(&replica, start, deadline).await,
+                Ok((replica, deleted)) => {
+                    replica.wait_for_low_watermark(deleted.end, context.node().metadata.subscribe(), deadline).await
+                }
                 Err(error) => Err(error),
             };
             match followed {
@@ -75,12 +93,12 @@ async fn check_metadata_topic(context: &RequestContext) -> Result<(), KafkaError
     Ok(())
 }
 
-/// Raises the log start offset, and returns the new one.
+/// Raises the log start offset, and returns the offsets that are deleted.
 fn raise_log_start(
     context: &RequestContext,
     topic: &str,
     asked: &DeleteRecordsPartition,
-) -> Result<(Arc<Replica>, i64), KafkaError> {
+) -> Result<(Arc<Replica>, Range<i64>), KafkaError> {
     let node = context.node();
     if node.metadata.image().topic(topic).is_none() {
         return Err(KafkaError::UnknownTopicOrPartition);
@@ -93,7 +111,7 @@ fn raise_log_start(
     if settings.compact && !settings.delete {
         return Err(KafkaError::PolicyViolation);
     }
-    let start = replica.with_partition(|partition, _| {
+    let deleted = replica.with_partition(|partition, _| {
         if !partition.is_leader() {
             return Err(KafkaError::NotLeaderOrFollower);
         }
@@ -102,30 +120,9 @@ fn raise_log_start(
         if wanted < 0 || wanted > high_watermark {
             return Err(KafkaError::OffsetOutOfRange);
         }
+        let old = partition.log().log_start_offset();
         partition.delete_records(wanted).map_err(|e| errors::log(&e))?;
-        Ok(partition.log().log_start_offset())
+        Ok(old..partition.log().log_start_offset())
     })?;
-    Ok((replica, start))
-}
-
-/// The pause between checks of the other replicas.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
-
-/// Waits until every replica that is alive starts at `start` or above. They learn it with their next fetch, and confirm
-/// it with the one after.
-async fn wait_for_low_watermark(replica: &Replica, start: i64, deadline: Instant) -> Result<i64, KafkaError> {
-    let followed = async {
-        loop {
-            // Fail if leadership is lost: only the leader tracks the followers, and the new leader may still have the
-            // records.
-            let low_watermark = replica
-                .with_partition(|partition, _| partition.is_leader().then(|| partition.low_watermark()))
-                .ok_or(KafkaError::NotLeaderOrFollower)?;
-            if low_watermark >= start {
-                return Ok(low_watermark);
-            }
-            time::sleep(POLL_INTERVAL).await;
-        }
-    };
-    time::timeout_at(deadline, followed).await.unwrap_or(Err(KafkaError::RequestTimedOut))
+    Ok((replica, deleted))
 }

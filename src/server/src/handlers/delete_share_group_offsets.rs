@@ -9,6 +9,7 @@ use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{Uuid, ZERO_UUID};
 use ottla_coordinator::group::share::api::Operation;
 use ottla_metadata::acl::{Operation as AclOperation, Resource};
+use ottla_metadata::audit::Quoted;
 use ottla_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic as Topic;
 use ottla_protocol::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
 use std::collections::BTreeSet;
@@ -41,6 +42,15 @@ async fn delete(context: &RequestContext, request: &DeleteShareGroupOffsetsReque
     }
     let ids = allowed.iter().filter_map(|(_, id)| *id).collect();
     let Some(results) = share_groups::delete(node, group_id, Some(ids)).await? else { return Ok(responses) };
+    context.audit(|entry| {
+        for topic in results.iter().filter(|(_, error)| error.is_none()).filter_map(|(id, _)| image.topic_name(*id)) {
+            entry.add(format_args!(
+                "deleted the offsets of share group {} in topic {}",
+                Quoted(group_id),
+                Quoted(topic)
+            ));
+        }
+    });
     let deleted = results.iter().filter(|(_, error)| error.is_none()).map(|(id, _)| *id).collect();
     share_groups::ask(node, group_id, Operation::Deleted(deleted)).await?;
     let mut with_offsets = BTreeSet::new();

@@ -97,8 +97,9 @@ async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> Delete
         });
         response.throttle_time_ms = quota.throttle();
     }
-    let asked = Request::DeleteTopics(DeleteTopics { topics: topics.clone() });
-    let reply = match node.controller.request_and_apply(asked, request.timeout_ms).await {
+    let deleted_by = context.requester().map(|requester| requester.principal);
+    let asked = Request::DeleteTopics(DeleteTopics { topics: topics.clone(), deleted_by });
+    let reply = match context.decide(asked, request.timeout_ms).await {
         Ok(Response::DeleteTopics(results)) => Ok(results),
         Ok(_) => Err(ApiError::bare(KafkaError::UnknownServerError)),
         Err(error) if error.error == KafkaError::TopicDeletionDisabled && version < 3 => {

@@ -14,11 +14,12 @@ use super::{
 use crate::node::configs;
 use crate::testing::intercept::{Access, View};
 use ottla_base::errors::{ApiError, KafkaError};
-use ottla_config::describe::DescribedConfig;
+use ottla_config::describe::{DescribedConfig, Selection};
 use ottla_config::{Scope, documentation};
 use ottla_controller::topics::validate_topic_name;
 use ottla_metadata::acl::Operation;
 use ottla_metadata::image::ConfigResource;
+use ottla_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use ottla_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
 };
@@ -41,7 +42,7 @@ async fn handle(context: RequestContext, request: DescribeConfigsRequest) -> Des
         } else if !budget.is_left().await {
             Err(ApiError::new(KafkaError::InvalidRequest, RESPONSE_TOO_LARGE))
         } else {
-            describe(&context, resource.resource_type, &resource.resource_name)
+            describe(&context, &request, resource)
         };
         match described {
             Err(error) => {
@@ -49,15 +50,9 @@ async fn handle(context: RequestContext, request: DescribeConfigsRequest) -> Des
                 out.error_message = Some(text(error.message.unwrap_or_default()));
             }
             Ok(entries) => {
-                let wanted = |name: &str| {
-                    resource
-                        .configuration_keys
-                        .as_ref()
-                        .is_none_or(|keys| keys.is_empty() || keys.iter().any(|k| k.as_str() == name))
-                };
                 // Kafka says "" here, never null.
                 out.error_message = Some(text(""));
-                let configs = entries.into_iter().filter(|entry| wanted(&entry.name)).map(|entry| {
+                let configs = entries.into_iter().map(|entry| {
                     let documentation = documented(resource.resource_type, &entry.name, &request);
                     let text_bytes = documentation.as_ref().map_or(0, String::len);
                     budget.use_up(weight(&entry, request.include_synonyms) + text_bytes);
@@ -67,8 +62,11 @@ async fn handle(context: RequestContext, request: DescribeConfigsRequest) -> Des
             }
         }
         response.results.push(out);
-        // A broker has hundreds of entries, so yield to other tasks in between.
-        tokio::task::yield_now().await;
+        // A broker has hundreds of entries, so yield to other tasks in between. A topic takes only microseconds.
+        match resource.resource_type {
+            ConfigResource::TOPIC => tokio::task::consume_budget().await,
+            _ => tokio::task::yield_now().await,
+        }
     }
     // Kafka lists the denied resources last.
     let denials = [
@@ -80,23 +78,32 @@ async fn handle(context: RequestContext, request: DescribeConfigsRequest) -> Des
     response
 }
 
-fn describe(context: &RequestContext, kind: i8, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
+/// Returns the entries that the request asks for.
+fn describe(
+    context: &RequestContext,
+    request: &DescribeConfigsRequest,
+    resource: &DescribeConfigsResource,
+) -> Result<Vec<DescribedConfig>, ApiError> {
+    let (kind, name) = (resource.resource_type, resource.resource_name.as_str());
     context.authorize(Operation::DescribeConfigs, owner_of_config(kind, name)).map_err(with_default_message)?;
     let node = context.node();
     let view = View::describing(context, (kind == ConfigResource::TOPIC).then_some(Access::Settings(name)));
     let image = view.image();
     let invalid = |message: String| ApiError::new(KafkaError::InvalidRequest, message);
-    match kind {
+    let keys = resource.configuration_keys.as_deref().unwrap_or_default();
+    let has_key = |name: &str| keys.is_empty() || keys.iter().any(|key| key.as_str() == name);
+    let selection = Selection { has_key: &has_key, has_synonyms: request.include_synonyms };
+    let mut entries = match kind {
         ConfigResource::TOPIC => {
             validate_topic_name(name)?;
             if image.topic(name).is_none() {
                 return Err(ApiError::bare(KafkaError::UnknownTopicOrPartition));
             }
-            configs::topic(&node.config, image, name)
+            return configs::topic(node, image, name, selection);
         }
         ConfigResource::BROKER if name.is_empty() => Ok(configs::cluster(&node.config, image)),
         ConfigResource::BROKER => match name.parse::<i32>() {
-            Ok(id) if id == node.id => Ok(configs::broker(&node.config, image)),
+            Ok(id) if id == node.id => return Ok(configs::broker(node, image, selection)),
             Ok(_) => {
                 Err(invalid(format!("Unexpected broker id, expected {} or empty string, but received {name}", node.id)))
             }
@@ -115,7 +122,9 @@ fn describe(context: &RequestContext, kind: i8, name: &str) -> Result<Vec<Descri
             Err(_) => Err(invalid(format!("Broker id must be an integer, but it is: {name}"))),
         },
         _ => Err(invalid(INVALID_REQUEST_TEXT.into())),
-    }
+    }?;
+    entries.retain(|entry| has_key(&entry.name));
+    Ok(entries)
 }
 
 fn documented(kind: i8, key: &str, request: &DescribeConfigsRequest) -> Option<String> {

@@ -9,13 +9,16 @@ use ottla_base::errors::KafkaError;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use ottla_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId};
+use std::sync::atomic::Ordering;
 
 typed_api!("DescribeGroups", 0..=6, DescribeGroupsRequest, handle; Describe Group);
 
 async fn handle(context: RequestContext, request: DescribeGroupsRequest) -> DescribeGroupsResponse {
+    context.connection.has_described_group.store(true, Ordering::Relaxed);
     let version = context.version();
     let mut response = DescribeGroupsResponse::default();
     let mut budget = ResponseBudget::new(&context);
+    let mut reader = context.node().groups.reader();
     for id in &request.groups {
         let mut group = DescribedGroup::default();
         group.group_id = GroupId(text(id.to_string()));
@@ -28,7 +31,7 @@ async fn handle(context: RequestContext, request: DescribeGroupsRequest) -> Desc
         }
         let described = async {
             context.authorize(Operation::Describe, Resource::Group(id))?;
-            context.node().groups.describe(id, version).await
+            reader.describe(id, version).await
         };
         match described.await {
             Err(error) => group.error_code = error.code(),

@@ -14,10 +14,11 @@ typed_api!("DescribeTransactions", 0..=0, DescribeTransactionsRequest, handle; D
 async fn handle(context: RequestContext, request: DescribeTransactionsRequest) -> DescribeTransactionsResponse {
     let mut response = DescribeTransactionsResponse::default();
     let mut budget = ResponseBudget::new(&context);
+    let mut reader = context.node().transactions.shards.reader();
     for id in request.transactional_ids {
         let found =
             match (context.authorize(Operation::Describe, Resource::TransactionalId(&id)), budget.is_left().await) {
-                (Ok(()), true) => context.node().transactions.describe(&id).await,
+                (Ok(()), true) => reader.describe(&id).await,
                 (Ok(()), false) => Err(KafkaError::InvalidRequest),
                 (Err(error), _) => Err(error),
             };

@@ -25,7 +25,7 @@ async fn handle(context: RequestContext, request: ElectLeadersRequest) -> ElectL
     let topics = request.topic_partitions.as_ref();
     let topic_partitions = topics.map(|all| all.iter().map(|t| (t.topic.to_string(), t.partitions.clone())).collect());
     let asked = Request::ElectLeaders(ElectLeaders { election_type: request.election_type, topic_partitions });
-    let results = match context.node().controller.request_and_apply(asked, request.timeout_ms).await {
+    let results = match context.decide(asked, request.timeout_ms).await {
         Ok(Response::ElectLeaders(results)) => results,
         other => return rejections::elect_leaders(&context, request, failure_of(other)),
     };

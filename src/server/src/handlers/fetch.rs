@@ -2,7 +2,8 @@
 //!
 //! Behaviour
 //! - At least one batch of the first non-empty partition is returned, whatever the size limits say.
-//! - Waits up to `max_wait_ms` for `min_bytes`; an error in any partition ends the wait.
+//! - Waits up to `max_wait_ms` for `min_bytes`; an error in any partition ends the wait. For a follower, so does a new
+//!   log start offset, once.
 //! - Only partitions that have records or have changed are read ([`ottla_replication::fetch_session`]).
 //! - Records are empty, never null.
 //! - While a reset of the test controls waits for the members of groups, clients get no records, and soon ask again.

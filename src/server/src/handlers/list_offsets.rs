@@ -8,10 +8,14 @@
 //!   the response, unless it is denied.
 //! - A new leader whose high watermark has not reached its epoch's start: OFFSET_NOT_AVAILABLE (LEADER_NOT_AVAILABLE
 //!   below version 5).
-//! - A search waits for its turn. It fails with MESSAGE_TOO_LARGE for a batch that the memory limit does not allow to read.
+//! - A time after the last record usually needs no search. The searches of a log directory are one job, which waits for
+//!   its turn. A search fails with MESSAGE_TOO_LARGE for a batch that the memory limit does not allow to read.
 //! - A local search fails with INVALID_RECORD at a compressed record above `max.decompressed.message.bytes`.
+//! - From version 4, a request may be Ottla's own query for the age of unread records, which [`ages`] handles.
 //! Versions
 //! - 2: isolation level. 4: leader epochs. 7: −3. 8: −4. 9: −5. 10: timeout for searches in remote storage. 11: −6.
+
+mod ages;
 
 use super::{RequestContext, merge_topics, typed_api};
 use crate::remote::Search;
@@ -46,7 +50,12 @@ const DEBUGGING_REPLICA: i32 = -2;
 /// The replica id that a consumer sends.
 const CONSUMER: i32 = -1;
 
+type Found = Option<TimestampAndOffset>;
+
 async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOffsetsResponse {
+    if context.version() >= 4 && ages::is_query(&request) {
+        return Box::pin(ages::handle(&context, &request)).await;
+    }
     let mut times_asked: BTreeMap<(&str, i32), usize> = BTreeMap::new();
     let mut rejected = BTreeSet::new();
     for topic in &request.topics {
@@ -112,54 +121,55 @@ async fn complete(
     let limit = u64::try_from(timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
     let of_node = || context.node().remote.as_ref().map(|remote| remote.list_offsets_time_max());
     let deadline = Instant::now() + limit.or_else(of_node).unwrap_or_default();
-    for (topic, partition, (search, shown)) in searches {
-        let found = match search {
-            Pending::Remote(search) => search.found_by(deadline).await,
-            Pending::Local { replica, log, timestamp } => {
-                search_locally(context, &replica, log, timestamp).await.map_err(|ApiError { error, message }| {
-                    message.into_iter().for_each(|why| context.explain(Cause::Stated(why)));
-                    error
-                })
-            }
-        };
+    let mut put = |(topic, partition, shown): (usize, usize, Shown), found: Result<Found, KafkaError>| {
         let place = &mut response.topics[topic].partitions[partition];
         *place = partition_response(place.partition_index, found.and_then(|found| shown.of(found)));
+    };
+    let (mut places, mut lookups) = (Vec::new(), Vec::new());
+    for (topic, partition, (search, shown)) in searches {
+        match search {
+            Pending::Remote(search) => put((topic, partition, shown), search.found_by(deadline).await),
+            Pending::Local { replica, log, timestamp } => {
+                let record_bytes_max = replica.settings().max_decompressed_message_bytes;
+                places.push((topic, partition, shown));
+                lookups.push((replica, log, move |log: &LogSnapshot| search_locally(log, timestamp, record_bytes_max)));
+            }
+        }
+    }
+    let results = context.node().replicas.look_up_all(lookups).await;
+    for (place, found) in places.into_iter().zip(results) {
+        let found = found.and_then(|found| found).map_err(|ApiError { error, message }| {
+            message.into_iter().for_each(|why| context.explain(Cause::Stated(why)));
+            error
+        });
+        put(place, found);
     }
 }
 
-async fn search_locally(
-    context: &RequestContext,
-    replica: &Arc<Replica>,
-    log: Arc<LogSnapshot>,
+fn search_locally(
+    log: &LogSnapshot,
     timestamp: i64,
-) -> Result<Option<TimestampAndOffset>, ApiError> {
-    let node = context.node();
-    // The default limit is above the size of any record, so the batch is not read a second time.
-    let record_bytes_max = Some(replica.settings().max_decompressed_message_bytes)
-        .filter(|bytes| (bytes.unsigned_abs() as usize) < MAX_DECOMPRESSED_BYTES);
-    let search = move |log: &LogSnapshot| {
-        let found = match timestamp {
-            MAX_TIMESTAMP => log.max_timestamp_offset()?,
-            timestamp => log.offset_for_timestamp(timestamp)?,
-        };
-        match (found.filter(|found| found.offset >= log.local_start_offset), record_bytes_max) {
-            (Some(found), Some(bytes_max)) if reaches_large_record(log, found.offset, bytes_max)? => {
-                let why = format!(
-                    "The search by timestamp has reached a compressed record that is larger than the topic's \
-                     max.decompressed.message.bytes, which is {bytes_max}. Raise that setting"
-                );
-                Ok(Err(ApiError { error: KafkaError::InvalidRecord, message: Some(why) }))
-            }
-            _ => Ok(Ok(found)),
-        }
+    record_bytes_max: i32,
+) -> Result<Result<Found, ApiError>, ReadError> {
+    let found = match timestamp {
+        MAX_TIMESTAMP => log.max_timestamp_offset()?,
+        timestamp => log.offset_for_timestamp(timestamp)?,
     };
-    node.replicas.look_up(replica, log, search).await?
+    // The default limit is above the size of any record, so the batch is not read a second time.
+    let is_limited = (record_bytes_max.unsigned_abs() as usize) < MAX_DECOMPRESSED_BYTES;
+    match found.filter(|found| is_limited && found.offset >= log.local_start_offset) {
+        Some(found) if reaches_large_record(log, found.offset, record_bytes_max)? => {
+            let why = format!(
+                "The search by timestamp has reached a compressed record that is larger than the topic's \
+                 max.decompressed.message.bytes, which is {record_bytes_max}. Raise that setting"
+            );
+            Ok(Err(ApiError { error: KafkaError::InvalidRecord, message: Some(why) }))
+        }
+        _ => Ok(Ok(found)),
+    }
 }
 
-fn partition_response(
-    index: i32,
-    found: Result<Option<TimestampAndOffset>, KafkaError>,
-) -> ListOffsetsPartitionResponse {
+fn partition_response(index: i32, found: Result<Found, KafkaError>) -> ListOffsetsPartitionResponse {
     let mut out = ListOffsetsPartitionResponse { partition_index: index, ..ListOffsetsPartitionResponse::default() };
     match found {
         Err(error) => out.error_code = error.code(),
@@ -193,7 +203,7 @@ struct Shown {
 }
 
 impl Shown {
-    fn of(self, found: Option<TimestampAndOffset>) -> Result<Option<TimestampAndOffset>, KafkaError> {
+    fn of(self, found: Found) -> Result<Found, KafkaError> {
         match found.filter(|found| found.offset < self.below) {
             None => self.otherwise.map_or(Ok(None), Err),
             found => Ok(found),
@@ -209,7 +219,7 @@ fn look_up(
     topic: &str,
     asked: &ListOffsetsPartition,
     search: &mut Option<(Pending, Shown)>,
-) -> Result<Option<TimestampAndOffset>, KafkaError> {
+) -> Result<Found, KafkaError> {
     let version = context.version();
     if !is_supported(asked.timestamp, version) {
         return Err(KafkaError::UnsupportedVersion);
@@ -256,6 +266,7 @@ fn look_up(
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => {
             Ok(Some(TimestampAndOffset { timestamp: -1, offset: -1, leader_epoch: Some(-1) }))
         }
+        0.. if view.log.is_known_to_end_before(asked.timestamp) => shown.of(None),
         timestamp => {
             *search = Some((Pending::Local { log: Arc::clone(&view.log), replica, timestamp }, shown));
             Ok(None)

@@ -44,11 +44,12 @@ async fn respond(context: &RequestContext, mut request: LostOffsetsRequest) -> R
     }
     let manager = Arc::clone(&node.replicas);
     let coordinators = node.coordinators.iter().find(|it| it.topic() == request.topic).cloned();
+    let requester = context.requester();
     // Use the blocking pool, because the partition's lock may be held during disk I/O.
     let work = move || {
         manager.drop_lost_tiered_segments(&replica);
         if !request.give_up.is_empty() {
-            let accepted = manager.accept_loss(&replica, &request.give_up);
+            let accepted = manager.accept_loss(&replica, &request.give_up, requester.as_ref());
             accepted.map_err(|error| ApiError::new(errors::log(&error), error.to_string()))?;
             if let Some(coordinators) = coordinators.filter(|_| replica.view().is_leader) {
                 coordinators.load(vec![Arc::clone(&replica)]);

@@ -7,6 +7,8 @@
 //! - A missing topic is created when the client and `auto.create.topics.enable` allow it. As in Kafka, the request and
 //!   its immediate retries get UNKNOWN_TOPIC_OR_PARTITION (`node/hidden_topics.rs`), or LEADER_NOT_AVAILABLE with
 //!   `--as-version` 3.2 or older.
+//! - A topic that a reset of the test controls has deleted returns without that error. Kafka would still have it, and
+//!   the error would crash a running KafkaJS consumer that rejoins its group.
 //! Versions
 //! - 0: no topics means all; from 1 on null means all. 4: allow_auto_topic_creation. 6: LISTENER_NOT_FOUND instead of
 //!   LEADER_NOT_AVAILABLE. 8–10: cluster operations. 10: topic ids in responses. 12: look-up by id. 13: top-level error.
@@ -208,7 +210,10 @@ async fn auto_create(
     if !missing.is_empty() {
         let (missing, too_many) = Mutations::affordable(context, missing).await;
         entries.topics.extend(too_many.into_iter().map(|name| fail((name, KafkaError::UnknownTopicOrPartition))));
-        let results = node.create_hidden(&missing, create(context, &missing)).await;
+        let is_new = |name: &String| node.metadata.image().former_topic(name).is_none();
+        let new = Vec::from_iter(missing.iter().filter(|name| is_new(name)).cloned());
+        let mut results = node.create_hidden(&new, create(context, &missing)).await;
+        results.retain(|(name, error)| !error.is_none() || is_new(name));
         entries.topics.extend(results.into_iter().map(|(name, error)| match error {
             // Kafka does not wait, so it does not report that an internal topic cannot be created either.
             KafkaError::None | KafkaError::CoordinatorNotAvailable => fail((name, creation_error(context))),

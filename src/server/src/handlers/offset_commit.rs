@@ -7,7 +7,7 @@
 //! Versions
 //! - 2–4: retention time. 6: leader epoch. 7: static members. 9: KIP-848 errors. 10: topic ids (UNKNOWN_TOPIC_ID).
 
-use super::{RequestContext, merge_topics, typed_api};
+use super::{RequestContext, merge_topics, offset_resets, typed_api};
 use crate::testing::intercept;
 use crate::testing::state::faults::FaultTarget;
 use ottla_base::errors::KafkaError;
@@ -26,6 +26,9 @@ async fn handle(context: RequestContext, request: OffsetCommitRequest) -> Offset
         // A commit does not record its client, and formatting an address is slow.
         let requester =
             api::Requester { api_version: context.version(), client_id: String::new(), client_host: String::new() };
+        if offset_resets::may_be_reset(&context, &asked) {
+            return Box::pin(offset_resets::commit(&context, requester, asked)).await;
+        }
         context.node().groups.request(&group_id, GroupRequest::OffsetCommit(requester, asked)).await
     };
     commit(&context, request, context.version() >= 10, Ok(None), ask).await

@@ -4,10 +4,12 @@
 //! - Partitions that do not exist are UNKNOWN_TOPIC_OR_PARTITION, each; the rest goes to the group's coordinator.
 //! - GROUP_SUBSCRIBED_TO_TOPIC for a topic that a member reads; NON_EMPTY_GROUP for a group with members that are no consumers.
 
+use super::offset_resets::OldOffsets;
 use super::{RequestContext, topic_name, typed_api};
 use ottla_base::errors::KafkaError;
-use ottla_coordinator::group::api::{GroupRequest, GroupResponse, OffsetDeleteRequest as Deletion};
+use ottla_coordinator::group::api::{GroupRequest, GroupResponse, INVALID_OFFSET, OffsetDeleteRequest as Deletion};
 use ottla_metadata::acl::{Operation, Resource};
+use ottla_metadata::audit::{PartitionOf, Quoted};
 use ottla_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
 use ottla_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 
@@ -37,9 +39,15 @@ async fn handle(context: RequestContext, request: OffsetDeleteRequest) -> Offset
             }
         }
     }
+    let mut partitions = Vec::new();
+    for (topic, indexes) in &known {
+        partitions.extend(indexes.iter().map(|index| (topic.as_str(), *index)));
+    }
+    let old = OldOffsets::read(&context, &group_id, partitions).await;
     let deletion = GroupRequest::OffsetDelete(Deletion { group_id: group_id.clone(), topics: known });
     let failed = match context.node().groups.request(&group_id, deletion).await {
         Ok(GroupResponse::OffsetDelete(done)) if done.error == KafkaError::None => {
+            log(&context, &group_id, &old, &done.topics);
             for (topic, partitions) in &done.topics {
                 add(&mut response, topic, partitions.iter().copied());
             }
@@ -51,6 +59,22 @@ async fn handle(context: RequestContext, request: OffsetDeleteRequest) -> Offset
     };
     // As `OffsetDeleteResponse.Builder.merge`: a top-level error replaces everything else.
     OffsetDeleteResponse::default().with_error_code(failed.code())
+}
+
+fn log(context: &RequestContext, group: &str, old: &OldOffsets, results: &[(String, Vec<(i32, KafkaError)>)]) {
+    context.audit(|entry| {
+        for (topic, partitions) in results {
+            for (index, error) in partitions {
+                if error.is_none() && old.get(topic, *index) != Some(INVALID_OFFSET) {
+                    let (partition, old) = (PartitionOf(topic, *index), old.shown(topic, *index));
+                    entry.add(format_args!(
+                        "deleted the offset of group {} in {partition}, which was {old}",
+                        Quoted(group)
+                    ));
+                }
+            }
+        }
+    });
 }
 
 fn add(response: &mut OffsetDeleteResponse, topic: &str, results: impl Iterator<Item = (i32, KafkaError)>) {

@@ -4,6 +4,7 @@
 //! - A group without committed offsets is answered with offset −1 and no error, never with "unknown".
 //! - Offsets committed for a deleted topic of the same name are not returned, even in a request by name. Kafka returns
 //!   them there if the coordinator was down during the deletion.
+//! - An undeleted topic has its groups' offsets from the moment at which any broker shows it.
 //! - The id of a topic that a test reset has removed is still accepted. Otherwise franz-go would give up its
 //!   partitions.
 //! - While such a reset waits for members, their ids are not checked. Java's `poll` would throw UNKNOWN_MEMBER_ID.
@@ -12,6 +13,8 @@
 //!   9: member id and epoch. 10: topic ids (UNKNOWN_TOPIC_ID).
 
 use super::{RequestContext, ResponseBudget, order, typed_api};
+use crate::shards::groups::GroupKind;
+use crate::shards::runtime::Reader;
 use crate::testing::intercept::{self, Observation};
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::KafkaError;
@@ -31,6 +34,7 @@ typed_api!(#[frequent] "OffsetFetch", 1..=10, OffsetFetchRequest, handle; Descri
 async fn handle(context: RequestContext, request: OffsetFetchRequest) -> OffsetFetchResponse {
     let version = context.version();
     let mut response = OffsetFetchResponse::default();
+    let mut reader = context.node().groups.reader();
     if version >= 8 {
         let mut budget = ResponseBudget::new(&context);
         let former_names = OnceLock::new();
@@ -44,7 +48,8 @@ async fn handle(context: RequestContext, request: OffsetFetchRequest) -> OffsetF
                 });
                 continue;
             }
-            let fetched = fetch_group(&context, group, request.require_stable, is_only_group, &former_names).await;
+            let fetched =
+                fetch_group(&context, &mut reader, group, request.require_stable, is_only_group, &former_names).await;
             for topic in &fetched.topics {
                 let texts: usize = topic.partitions.iter().filter_map(|p| p.metadata.as_ref()).map(|m| m.len()).sum();
                 budget.use_up(128 + topic.name.len() + 128 * topic.partitions.len() + texts);
@@ -62,7 +67,7 @@ async fn handle(context: RequestContext, request: OffsetFetchRequest) -> OffsetF
         member_epoch: -1,
         topics: topics.clone(),
     };
-    let mut fetched = fetch(&context, asked, request.require_stable, true).await;
+    let mut fetched = fetch(&context, &mut reader, asked, request.require_stable, true).await;
     if fetched.error != KafkaError::None && version < 2 {
         // Version 1 has no error for the group: every partition carries it.
         fetched.topics = topics.into_iter().flatten().map(|topic| failed(topic, fetched.error)).collect();
@@ -105,6 +110,20 @@ fn topic_of_name(context: &RequestContext, name: &str, partitions: Vec<i32>) -> 
     api::OffsetFetchTopic { name: name.to_owned(), topic_id, partitions }
 }
 
+/// Resolves unknown names again in current metadata. The client may know of an undelete that this broker has not
+/// applied yet, and would reset its position if it got no offset.
+async fn resolve_undeleted(context: &RequestContext, topics: &mut [api::OffsetFetchTopic]) {
+    let node = context.node();
+    let may_be_undeleted = node.metadata.image().kept_topics().next().is_some();
+    if may_be_undeleted {
+        node.controller.apply_briefly(None).await;
+    }
+    let image = node.metadata.latest();
+    for topic in topics.iter_mut().filter(|topic| topic.topic_id == ZERO_UUID) {
+        topic.topic_id = image.topic_id(&topic.name).unwrap_or_default();
+    }
+}
+
 /// Drops the offsets of deleted topics whose names were reused, and merges the entries that have the same name.
 fn drop_earlier_topics(context: &RequestContext, fetched: Vec<FetchedTopic>) -> Vec<FetchedTopic> {
     let image = context.node().metadata.latest();
@@ -123,6 +142,7 @@ fn drop_earlier_topics(context: &RequestContext, fetched: Vec<FetchedTopic>) -> 
 
 async fn fetch(
     context: &RequestContext,
+    reader: &mut Reader<'_, GroupKind>,
     mut asked: api::OffsetFetchRequest,
     require_stable: bool,
     is_only_group: bool,
@@ -139,6 +159,10 @@ async fn fetch(
         .as_mut()
         .map(|topics| super::take_denied(topics, |topic| authorize(&topic.name)))
         .unwrap_or_default();
+    let topics = asked.topics.as_deref_mut().unwrap_or_default();
+    if topics.iter().any(|topic| topic.topic_id == ZERO_UUID) {
+        Box::pin(resolve_undeleted(context, topics)).await;
+    }
     let result = if require_stable {
         match groups.request(&group_id, GroupRequest::OffsetFetchStable(asked)).await {
             Ok(GroupResponse::OffsetFetch(fetched)) => Ok(fetched),
@@ -146,7 +170,7 @@ async fn fetch(
             Err(error) => Err(error),
         }
     } else {
-        groups.offset_fetch(asked).await
+        reader.offset_fetch(asked).await
     };
     let mut fetched = result.unwrap_or_else(|error| api::OffsetFetchResponse { group_id, error, topics: Vec::new() });
     if is_for_all {
@@ -164,6 +188,7 @@ async fn fetch(
 
 async fn fetch_group(
     context: &RequestContext,
+    reader: &mut Reader<'_, GroupKind>,
     group: &OffsetFetchRequestGroup,
     require_stable: bool,
     is_only_group: bool,
@@ -198,7 +223,7 @@ async fn fetch_group(
         member_epoch: if checks_member { group.member_epoch } else { -1 },
         topics,
     };
-    let fetched = fetch(context, asked, require_stable, is_only_group).await;
+    let fetched = fetch(context, reader, asked, require_stable, is_only_group).await;
     let mut out = OffsetFetchResponseGroup {
         group_id: group.group_id.clone(),
         error_code: fetched.error.code(),

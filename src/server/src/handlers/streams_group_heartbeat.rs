@@ -129,7 +129,7 @@ async fn create(context: RequestContext, mut topics: Vec<CreatableTopic>, pause:
     topics.retain(|topic| !rejected.contains(&topic.name));
     let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
     let request = Request::CreateTopics(CreateTopics { topics, validate_only: false });
-    match node.controller.request_for(context.sender().as_ref(), request, CREATE_MS).await {
+    match context.decide(request, CREATE_MS).await {
         Ok(Response::CreateTopics(results)) => results.iter().for_each(|topic| release(&topic.name, &topic.error)),
         other => {
             let error = other.err().unwrap_or(ApiError::bare(KafkaError::UnknownServerError));

@@ -12,7 +12,7 @@ pub(super) const TIMEOUT_MS: i32 = 30_000;
 async fn handle(context: RequestContext, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
     let asked = Request::UnregisterBroker { broker_id: request.broker_id.0 };
     let mut response = UnregisterBrokerResponse::default().with_error_message(None);
-    if let Err(error) = context.node().controller.request_and_apply(asked, TIMEOUT_MS).await {
+    if let Err(error) = context.decide(asked, TIMEOUT_MS).await {
         response.error_code = error.error.code();
         response.error_message = error.message.map(text);
     }

@@ -13,7 +13,7 @@ typed_api!("UnregisterController", 0..=0, UnregisterControllerRequest, handle, F
 async fn handle(context: RequestContext, request: UnregisterControllerRequest) -> UnregisterControllerResponse {
     let mut response = UnregisterControllerResponse::default();
     let request = Request::UnregisterController { controller_id: request.controller_id };
-    if let Err(error) = context.node().controller.request_and_apply(request, TIMEOUT_MS).await {
+    if let Err(error) = context.decide(request, TIMEOUT_MS).await {
         response.error_code = error.error.code();
         response.error_message = error.message.map(text);
     }

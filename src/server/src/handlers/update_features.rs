@@ -26,7 +26,7 @@ async fn handle(context: RequestContext, request: UpdateFeaturesRequest) -> Upda
         upgrade_type: UpgradeType::from_code(update.upgrade_type),
     });
     let asked = UpdateFeatures { updates: updates.collect(), validate_only: request.validate_only };
-    let decided = context.node().controller.request_and_apply(Request::UpdateFeatures(asked), TIMEOUT_MS).await;
+    let decided = context.decide(Request::UpdateFeatures(asked), TIMEOUT_MS).await;
     let mut response = UpdateFeaturesResponse::default().with_error_message(None);
     match decided {
         Ok(_) if version <= 1 => {

@@ -2,14 +2,16 @@
 //!
 //! Behaviour
 //! - The response is sent when the in-sync replicas have the markers. UNKNOWN_TOPIC_OR_PARTITION where this node has no
-//!   replica.
+//!   replica, and for up to 30 s where the marker may be meant for a deleted topic of the same name.
 //! Versions
 //! - 2: the transaction version, which says how strictly the epoch is checked (KIP-1228).
 
 use super::{RequestContext, typed_api};
+use ottla_base::errors::KafkaError;
 use ottla_coordinator::entries::Marker;
 use ottla_coordinator::runtime::TransactionResult;
 use ottla_metadata::acl::{Operation, Resource};
+use ottla_metadata::audit::PartitionOf;
 use ottla_protocol::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
 };
@@ -47,6 +49,9 @@ async fn handle(context: RequestContext, request: WriteTxnMarkersRequest) -> Wri
         }
     }
     errors.extend(transactions.write_markers(&markers).await);
+    if request.markers.iter().any(|marker| !marker.transaction_result) && !is_of_coordinator(&context) {
+        log_aborts(&context, &request, &errors);
+    }
     let mut codes = errors.into_iter().chain(allowed.err().into_iter().cycle()).map(|error| error.code());
     let partition = |(partition_index, error_code)| WritableTxnMarkerPartitionResult { partition_index, error_code };
     // Kafka's coordinator looks for one entry of each producer.
@@ -62,4 +67,27 @@ async fn handle(context: RequestContext, request: WriteTxnMarkersRequest) -> Wri
     }
     let markers = results.into_iter().map(|(producer_id, topics)| WritableTxnMarkerResult { producer_id, topics });
     WriteTxnMarkersResponse { markers: markers.collect() }
+}
+
+/// Whether a broker has sent the request. One of Kafka is known by its client id, `broker-1-txn-marker-sender`.
+fn is_of_coordinator(context: &RequestContext) -> bool {
+    context.connection.is_of_node()
+        || context.client_id().ends_with("-txn-marker-sender") && context.connection.may_act_as_node()
+}
+
+/// Writes an operator's aborts to the audit log. `errors` has the result of each partition.
+fn log_aborts(context: &RequestContext, request: &WriteTxnMarkersRequest, errors: &[KafkaError]) {
+    context.audit(|entry| {
+        let mut errors = errors.iter();
+        for marker in &request.markers {
+            for topic in &marker.topics {
+                for (index, error) in topic.partition_indexes.iter().zip(&mut errors) {
+                    if error.is_none() && !marker.transaction_result {
+                        let (producer, partition) = (marker.producer_id, PartitionOf(&topic.name, *index));
+                        entry.add(format_args!("aborted the transaction of producer {producer} in {partition}"));
+                    }
+                }
+            }
+        }
+    });
 }

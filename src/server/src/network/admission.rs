@@ -10,6 +10,7 @@ use crate::access::authorization::Caller;
 use crate::dispatch::causes::wrong_protocol;
 use crate::dispatch::logged::{self, Closing};
 use crate::limits::unauthenticated::Unauthenticated;
+use crate::quorum::rejected_peers::Rejected;
 use crate::request::context::ConnectionInfo;
 use crate::telemetry::metrics::Authentication;
 use ottla_diagnostics::{Cause, Spoken};
@@ -58,6 +59,9 @@ fn report(info: &ConnectionInfo, closed: &Closed) {
     if closing != Closing::Other {
         let outcome = if info.caller().is_some() { Authentication::FailedAgain } else { Authentication::Failed };
         info.node.metrics.count_authentication(&info.listener, outcome);
+        if info.is_controller {
+            info.node.controller.rejected_peers().note(info.peer.ip(), Rejected::Login);
+        }
     }
     logged::connection(info, closing, &cause);
 }

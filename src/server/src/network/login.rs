@@ -301,8 +301,14 @@ impl Login {
                 "SASL mechanism '{mechanism}' requested by client is not supported for re-authentication of mechanism '{before}'"
             ).into());
         }
-        let (response, identity) = match exchange.step(message, &info.node.security.accounts.at(wall_ms), wall_ms) {
-            Ok(Step::Challenge(challenge)) => return Ok((challenge, 0)),
+        let stepped = exchange.step(message, &info.node.security.accounts.at(wall_ms), wall_ms);
+        let (response, identity) = match stepped {
+            Ok(Step::Challenge(challenge)) => {
+                if let Some(why) = exchange.why_token_is_invalid() {
+                    info.node.rejections.warn_of_token(info.peer.ip(), why);
+                }
+                return Ok((challenge, 0));
+            }
             Ok(Step::Done(response, identity)) => (response, identity),
             Err(rejection) => return Err(self.failure(rejection, mechanism)),
         };

@@ -1,14 +1,18 @@
 //! Collects the dynamic settings from the metadata image, and describes them for DescribeConfigs with the definitions
 //! in `ottla_config`.
 
+use super::Node;
 use super::config::NodeConfig;
 use crate::telemetry::loggers::{Level, PROCESS};
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::sync::Mutex;
 use ottla_config::ConfigError;
-use ottla_config::describe::{self, ConfigSource, DescribedConfig};
+use ottla_config::describe::{self, ConfigSource, DescribedConfig, Selection, Topics};
 use ottla_config::dynamic::DynamicConfigs;
 use ottla_metadata::image::{ConfigResource, Configs, MetadataImage};
 use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, OnceLock};
 
 type Map = BTreeMap<String, String>;
 
@@ -32,6 +36,11 @@ impl DynamicMaps {
         DynamicMaps { broker: map(image.broker_configs(node_id)), cluster: map(image.cluster_configs()) }
     }
 
+    fn are_those_of(&self, node_id: i32, image: &MetadataImage) -> bool {
+        self.broker.iter().eq(image.broker_configs(node_id).into_iter().flatten())
+            && self.cluster.iter().eq(image.cluster_configs().into_iter().flatten())
+    }
+
     pub fn configs(&self) -> DynamicConfigs<'_> {
         DynamicConfigs { broker: &self.broker, cluster: &self.cluster }
     }
@@ -41,11 +50,44 @@ fn with_dynamic<R>(config: &NodeConfig, image: &MetadataImage, f: impl FnOnce(Dy
     f(DynamicMaps::of(config.node_id, image).configs())
 }
 
-/// Describes every setting of a topic.
-pub fn topic(config: &NodeConfig, image: &MetadataImage, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
+/// Describes topics and this broker. What the descriptions share requires parsing the broker's entire configuration, so
+/// it is kept until a dynamic setting changes.
+#[derive(Default)]
+pub struct Descriptions(Mutex<Option<Arc<Shared>>>);
+
+struct Shared {
+    dynamic: DynamicMaps,
+    topics: OnceLock<Topics>,
+    broker: OnceLock<Vec<DescribedConfig>>,
+}
+
+impl fmt::Debug for Descriptions {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("Descriptions").finish_non_exhaustive()
+    }
+}
+
+fn shared(node: &Node, image: &MetadataImage) -> Arc<Shared> {
+    let mut kept = node.descriptions.0.lock();
+    kept.take_if(|it| !it.dynamic.are_those_of(node.config.node_id, image));
+    Arc::clone(kept.get_or_insert_with(|| {
+        let dynamic = DynamicMaps::of(node.config.node_id, image);
+        Arc::new(Shared { dynamic, topics: OnceLock::new(), broker: OnceLock::new() })
+    }))
+}
+
+/// Describes the selected settings of a topic.
+pub fn topic(
+    node: &Node,
+    image: &MetadataImage,
+    name: &str,
+    selection: Selection<'_>,
+) -> Result<Vec<DescribedConfig>, ApiError> {
+    let shared = shared(node, image);
+    let topics = shared.topics.get_or_init(|| Topics::new(&node.config.broker, shared.dynamic.configs()));
     let mut overrides = map(image.topic_configs(name));
     ottla_storage::remote_log::metadata_topic::pin(name, &mut overrides);
-    with_dynamic(config, image, |dynamic| describe::topic(&config.broker, dynamic, &overrides)).map_err(invalid)
+    topics.describe(&overrides, selection).map_err(invalid)
 }
 
 /// Describes every setting of a topic that was just created with `overrides`, as CreateTopics returns them.
@@ -53,10 +95,16 @@ pub fn topic_entries(config: &NodeConfig, image: &MetadataImage, overrides: &Map
     with_dynamic(config, image, |dynamic| describe::created_topic(&config.broker, dynamic, overrides))
 }
 
-/// Describes every setting of this broker.
-pub(crate) fn broker(config: &NodeConfig, image: &MetadataImage) -> Vec<DescribedConfig> {
-    let mut entries = with_dynamic(config, image, |dynamic| describe::broker(&config.broker, dynamic));
-    super::redpanda::describe_override(config, image, &mut entries);
+/// Describes the selected settings of this broker.
+pub(crate) fn broker(node: &Node, image: &MetadataImage, selection: Selection<'_>) -> Vec<DescribedConfig> {
+    let shared = shared(node, image);
+    let all = shared.broker.get_or_init(|| describe::broker(&node.config.broker, shared.dynamic.configs()));
+    let selected = all.iter().filter(|it| (selection.has_key)(&it.name)).map(|it| {
+        let synonyms = if selection.has_synonyms { it.synonyms.clone() } else { Vec::new() };
+        DescribedConfig { name: it.name.clone(), value: it.value.clone(), synonyms, ..*it }
+    });
+    let mut entries = Vec::from_iter(selected);
+    super::redpanda::describe_override(&node.config, image, &mut entries);
     entries
 }
 

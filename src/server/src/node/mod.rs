@@ -49,6 +49,7 @@ pub struct Node {
     pub id: i32,
     pub cluster_id: String,
     pub config: NodeConfig,
+    pub descriptions: configs::Descriptions,
     pub clock: Arc<dyn Clock>,
     pub testing: Testing,
     pub rejections: Arc<RejectionLog>,

@@ -15,6 +15,8 @@ const TIME_MAX: Duration = Duration::from_secs(8);
 /// DescribeCluster's endpoint type.
 const CONTROLLERS: i8 = 2;
 
+pub(super) const NEEDS_CLUSTER_ACTION: &str =
+    "is rejected: this node's principal needs CLUSTER_ACTION (CLUSTER_AUTHORIZATION_FAILED)";
 const ONE_ID: &str = "(INCONSISTENT_CLUSTER_ID): all nodes of a cluster must be formatted with the same id";
 const OTHER_PROTOCOL: &str = "is closed by the other side: it may not be a controller listener, or may use another \
                               security protocol (listener.security.protocol.map)";
@@ -65,9 +67,7 @@ pub(crate) fn of_rejected_fetch(error: KafkaError, cluster_id: &str) -> Option<S
         KafkaError::InconsistentClusterId => {
             Some(format!("reaches a controller whose cluster id is not this node's {cluster_id} {ONE_ID}"))
         }
-        KafkaError::ClusterAuthorizationFailed => {
-            Some("is rejected: this node's principal needs CLUSTER_ACTION (CLUSTER_AUTHORIZATION_FAILED)".to_owned())
-        }
+        KafkaError::ClusterAuthorizationFailed => Some(NEEDS_CLUSTER_ACTION.to_owned()),
         _ => None,
     }
 }

@@ -1,17 +1,23 @@
 //! Opens connections to one listener of other nodes, with the TLS and the login that it asks for, and knows why a node
 //! cannot be talked to. That cause is logged, and is reported by `/ready` and by a failed startup.
+//!
+//! A SCRAM login gives way to the one that the node's configuration files have by now, when the node's metadata shows
+//! that it is revoked, or when a peer rejects it. Whoever knows a revoked password could pose as the peer, so it is not
+//! kept as a fallback.
 
 use super::diagnosis;
-use arc_swap::ArcSwap;
+use super::login_reload::LoginReload;
+use arc_swap::{ArcSwap, ArcSwapOption};
+use ottla_base::errors::codes;
 use ottla_base::sync::Mutex;
 use ottla_client::connection::Connection;
 use ottla_net::task::boxed;
 use ottla_net::time::Instant;
-use ottla_security::Credentials;
+use ottla_security::{Credentials, sasl};
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 const LOGGER: &str = "org.apache.kafka.clients.NetworkClient";
@@ -26,7 +32,11 @@ const FORGET: Duration = Duration::from_secs(15);
 /// Opens connections to other nodes, by default in plaintext.
 #[derive(Debug, Default)]
 pub struct Dialer {
+    /// The credentials of the settings that are in effect.
     credentials: ArcSwap<Credentials>,
+    /// The login that has replaced a revoked or rejected one. It takes the place of the one in `credentials`.
+    accepted: ArcSwapOption<sasl::Client>,
+    reload: OnceLock<LoginReload>,
     is_closed: AtomicBool,
     outages: Mutex<BTreeMap<(String, u16), Outage>>,
 }
@@ -59,22 +69,81 @@ impl Dialer {
     /// Sets the credentials of new connections. With `None`, no more are opened.
     pub(crate) fn set(&self, credentials: Option<Credentials>) {
         let Some(credentials) = credentials else { return self.is_closed.store(true, Ordering::Release) };
-        self.credentials.store(Arc::new(credentials));
+        let login = credentials.sasl.clone();
+        let before = self.credentials.swap(Arc::new(credentials));
+        if !login.zip(before.sasl.as_ref()).is_some_and(|(login, before)| login.has_password_of(before)) {
+            self.accepted.store(None);
+        }
         self.is_closed.store(false, Ordering::Release);
+    }
+
+    /// Sets how to read the SCRAM login from the configuration files again. `read` may block.
+    pub(crate) fn reload_login_with(
+        &self,
+        read: impl Fn() -> Option<sasl::Client> + Send + Sync + 'static,
+        is_revoked: impl Fn(&sasl::Client) -> bool + Send + Sync + 'static,
+    ) {
+        self.reload.get_or_init(|| LoginReload::new(read, is_revoked));
+    }
+
+    /// Whether the nodes that it connects to have to prove their identity.
+    pub(crate) fn authenticates_peers(&self) -> bool {
+        self.credentials.load().authenticates_server()
+    }
+
+    fn current(&self) -> Credentials {
+        let configured = self.credentials.load();
+        let accepted = self.accepted.load().as_deref().cloned();
+        Credentials { tls: configured.tls.clone(), sasl: accepted.or_else(|| configured.sasl.clone()) }
+    }
+
+    async fn connect(&self, host: &str, port: u16, client_id: &str, timeout: Duration) -> io::Result<Connection> {
+        self.replace_revoked_login().await;
+        let mut credentials = self.current();
+        let opened = Connection::open(host, port, client_id, &credentials, timeout).await;
+        let failure = opened.as_ref().err().and_then(failure_of);
+        let is_rejected = failure.is_some_and(|failure| failure.code == codes::SASL_AUTHENTICATION_FAILED);
+        let rejected = credentials.sasl.take().filter(|login| is_rejected && login.is_scram());
+        let Some((rejected, reload)) = rejected.zip(self.reload.get()) else { return opened };
+        // This node's metadata may be too old to know the new password.
+        credentials.sasl = reload.current().await.filter(|login| !login.has_password_of(&rejected));
+        let Some(login) = credentials.sasl.clone() else { return opened };
+        let Ok(connection) = Connection::open(host, port, client_id, &credentials, timeout).await else {
+            return opened;
+        };
+        self.switch_to(login, &format!("The node at {host}:{port} rejects"));
+        Ok(connection)
+    }
+
+    /// Replaces a revoked login with a valid one, from the files or from the settings in effect.
+    async fn replace_revoked_login(&self) {
+        let in_use = self.current().sasl;
+        let Some(reload) = self.reload.get().filter(|it| in_use.as_ref().is_some_and(&it.is_revoked)) else { return };
+        let others = [reload.current().await, self.credentials.load().sasl.clone()];
+        if let Some(login) = others.into_iter().flatten().find(|login| !(reload.is_revoked)(login)) {
+            self.switch_to(login, "The cluster's metadata no longer has");
+        }
+    }
+
+    fn switch_to(&self, login: sasl::Client, why: &str) {
+        tracing::info!(
+            target: LOGGER,
+            "{why} the SCRAM login that was in use. New connections use the other one in this node's configuration."
+        );
+        self.accepted.store(Some(Arc::new(login)));
     }
 
     /// Opens a connection that announces this side as a node, whatever `client_id` says.
     pub async fn open(&self, host: &str, port: u16, client_id: &str, timeout: Duration) -> io::Result<Connection> {
         let opened = match self.is_closed.load(Ordering::Acquire) {
             true => Err(io::Error::other("the dynamic values of TLS or SASL for that listener cannot be applied")),
-            false => Connection::open(host, port, client_id, &self.credentials.load_full(), timeout).await,
+            false => Box::pin(self.connect(host, port, client_id, timeout)).await,
         };
         let Err(error) = &opened else {
             self.outages.lock().retain(|(other, at), it| it.stage == Stage::Asking || (&**other, *at) != (host, port));
             return opened.map(Connection::announced_as_node);
         };
-        let failure = error.get_ref().and_then(|error| error.downcast_ref::<ottla_client::Error>());
-        let (stage, cause) = match failure.filter(|failure| failure.is_of_authentication()) {
+        let (stage, cause) = match failure_of(error).filter(|failure| failure.is_of_authentication()) {
             Some(rejection) => {
                 let why = &rejection.cause.as_deref().unwrap_or(rejection).message;
                 (Stage::Authenticating, format!("failed authentication due to: {why}"))
@@ -109,7 +178,7 @@ impl Dialer {
         let address = (host.to_owned(), port);
         let cluster_id = cluster_id.to_owned();
         tokio::spawn(boxed(async move {
-            let cause = diagnosis::of_hang_up(&address.0, port, &dialer.credentials.load_full(), &cluster_id).await;
+            let cause = diagnosis::of_hang_up(&address.0, port, &dialer.current(), &cluster_id).await;
             if let Some(outage) = dialer.outages.lock().get_mut(&address).filter(|it| it.stage == Stage::Asking) {
                 log(&address.0, port, Stage::Asking, &cause);
                 outage.cause = cause;
@@ -120,6 +189,13 @@ impl Dialer {
     /// Returns the cause for each address that was unreachable at the last attempt.
     pub(crate) fn outages(&self) -> Vec<String> {
         self.outages.lock().iter().map(|((host, port), outage)| outage.describe(host, *port)).collect()
+    }
+
+    /// Whether a node has lately rejected this node's credentials or its principal.
+    pub(crate) fn is_rejected(&self) -> bool {
+        let is_rejection =
+            |it: &Outage| it.stage == Stage::Authenticating || it.cause == diagnosis::NEEDS_CLUSTER_ACTION;
+        self.outages.lock().values().any(|outage| is_rejection(outage) && outage.last_seen.elapsed() < FORGET)
     }
 
     /// Returns the cause if this address was unreachable at the last attempt.
@@ -142,13 +218,19 @@ impl Dialer {
             cause.clone_into(&mut outage.cause);
         }
         outage.last_seen = now;
-        let has_lasted = stage == Stage::Authenticating || outage.since.elapsed() >= GRACE;
+        // A controller that has just started may need a moment to learn the SCRAM users.
+        let has_scram = self.credentials.load().sasl.as_ref().is_some_and(sasl::Client::is_scram);
+        let has_lasted = stage == Stage::Authenticating && !has_scram || outage.since.elapsed() >= GRACE;
         let is_due = has_lasted && outage.logged.is_none_or(|at| at.elapsed() >= REPEAT);
         if is_due {
             outage.logged = Some(now);
         }
         is_due
     }
+}
+
+fn failure_of(error: &io::Error) -> Option<&ottla_client::Error> {
+    error.get_ref()?.downcast_ref()
 }
 
 fn log(host: &str, port: u16, stage: Stage, cause: &str) {

@@ -3,6 +3,7 @@
 //! The response has a custom decoder, which bounds its allocations and keeps records as slices of the frame.
 
 use super::deleted_prefixes;
+use super::spare_buffer::SpareBuffer;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::Encodable;
 use ottla_base::ids::Uuid;
@@ -54,10 +55,12 @@ pub(crate) fn fetch_partitions(
     mut connection: Box<Connection>,
     request: &FetchRequest,
     limit: Duration,
+    spare: &SpareBuffer,
 ) -> io::Result<Pin<Box<impl Future<Output = io::Result<(Box<Connection>, Bytes)>> + Send + use<>>>> {
     let body = encode(request, VERSION)?;
+    let spare = spare.taker();
     Ok(Box::pin(async move {
-        let response = connection.call(ApiKey::Fetch as i16, VERSION, &body, usize::MAX, limit).await?;
+        let response = connection.call_into(ApiKey::Fetch as i16, VERSION, &body, usize::MAX, limit, &spare).await?;
         Ok((connection, response))
     }))
 }

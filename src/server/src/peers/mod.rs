@@ -2,7 +2,7 @@
 //!
 //! In reading order: `dialer` (opens a connection of `ottla_client`), [`fetched`] (one Fetch and its
 //! response), [`fetch`] (followers, with sessions), [`metadata`] (observers), [`voter_versions`] (joining voters),
-//! `deleted_prefixes` (a tagged field of Fetch).
+//! `deleted_prefixes` (a tagged field of Fetch), `login_reload` (a new password for the dialer), `spare_buffer`.
 //!
 //! Runs in the task that asks.
 //!
@@ -13,7 +13,9 @@ pub mod diagnosis;
 mod dialer;
 pub mod fetch;
 pub mod fetched;
+mod login_reload;
 pub mod metadata;
+pub(crate) mod spare_buffer;
 pub(crate) mod voter_versions;
 
 pub use dialer::Dialer;

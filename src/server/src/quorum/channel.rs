@@ -13,6 +13,7 @@ use ottla_base::sync::Mutex;
 use ottla_client::connection::{Connection, left_until};
 use ottla_client::text;
 use ottla_controller::wire::{ControllerResponse, OwnFields, Question};
+use ottla_metadata::audit::Requester;
 use ottla_net::time::Instant;
 use ottla_protocol::api::PEER;
 use ottla_protocol::audit::Side;
@@ -115,7 +116,7 @@ impl Channel {
     ) -> io::Result<ControllerResponse> {
         loop {
             let mut link = self.acquire(host, port, deadline).await?;
-            let response = self.ask_on(&mut link, question, deadline).await;
+            let response = self.ask_on(&mut link, question, None, deadline).await;
             if self.release(link, response.as_ref().err()) {
                 return response;
             }
@@ -126,9 +127,10 @@ impl Channel {
         &self,
         link: &mut Link,
         question: &Question,
+        requester: Option<&Requester>,
         deadline: Instant,
     ) -> io::Result<ControllerResponse> {
-        let body = peers::question_body(&self.cluster_id, question)?;
+        let body = peers::question_body(&self.cluster_id, question, requester)?;
         let response = link.connection.call(PEER, 0, &body, RESPONSE_BYTES_MAX, left_until(deadline)).await?;
         ControllerResponse::decode(&response).map_err(io::Error::other)
     }

@@ -48,6 +48,16 @@ pub(super) fn bootstrap_servers(config: &BrokerConfig) -> Vec<(String, u16)> {
     voters.chain(config.quorum.bootstrap_servers.iter().cloned()).collect()
 }
 
+/// Returns [`bootstrap_servers`] without this node's own addresses. A controller without metadata would reject its own
+/// login there.
+pub(crate) fn other_controllers(config: &BrokerConfig) -> Vec<(String, u16)> {
+    let is_own = |(host, port): &(String, u16)| {
+        let mut own = config.controller_listeners().chain(&config.advertised_controller_listeners);
+        own.any(|own| own.port == *port && own.host.as_ref().is_some_and(|own| own.eq_ignore_ascii_case(host)))
+    };
+    bootstrap_servers(config).into_iter().filter(|address| !is_own(address)).collect()
+}
+
 /// Segments and retention of the metadata log.
 pub(super) fn metadata_log_config(config: &BrokerConfig) -> MetadataLogConfig {
     MetadataLogConfig {

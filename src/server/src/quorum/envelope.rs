@@ -7,6 +7,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::wire::{CLASSIC, FLEXIBLE, Reader, Sink, Source, WireError};
 use ottla_metadata::acl::Principal;
+use ottla_metadata::audit::Requester;
 use ottla_protocol::api::Api;
 use ottla_protocol::messages::EnvelopeRequest;
 use std::net::IpAddr;
@@ -18,6 +19,14 @@ pub struct Sender {
     pub address: IpAddr,
     pub has_delegation_token: bool,
     pub client_id: Option<StrBytes>,
+}
+
+impl Sender {
+    /// Returns the sender as the audit log names it.
+    pub(super) fn requester(&self) -> Requester {
+        let client_id = self.client_id.as_deref().unwrap_or_default().to_owned();
+        Requester { principal: self.principal.to_string(), address: self.address, client_id }
+    }
 }
 
 /// The encoded body of a request.

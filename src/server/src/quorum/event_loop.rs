@@ -20,6 +20,7 @@ use super::peers::RaftTransport;
 use super::performance::{Performance, event_name};
 use super::raft_metrics::{Progress, RaftMetrics, Role};
 use super::syncer::Syncer;
+use crate::telemetry::audit;
 use ottla_base::clock::{Clock, Now};
 use ottla_base::ids::Uuid;
 use ottla_controller::core::{ControllerCore, ControllerError};
@@ -245,11 +246,11 @@ impl EventLoop {
         now: Now,
     ) -> Result<(), ControllerError> {
         match message {
-            Message::Request(request, sender) => {
+            Message::Request(request, requester, sender) => {
                 self.next_token += 1;
                 self.waiting.insert(self.next_token, sender);
                 let begun = Instant::now();
-                self.core.request(self.next_token, &request, now)?;
+                self.core.request_for(requester.as_ref(), self.next_token, &request, now)?;
                 if let Some(slow) = self.performance.observe(event_name(&request), begun.elapsed()) {
                     tracing::error!(
                         target: EVENT_LOGGER,
@@ -258,7 +259,9 @@ impl EventLoop {
                 }
             }
             Message::DescribeQuorum(sender) => describe.push(sender),
-            Message::ChangeVoters(change, sender) => self.change_voters(change, sender, now)?,
+            Message::ChangeVoters(change, requester, sender) => {
+                self.change_voters(change, requester.as_ref(), sender, now)?
+            }
             Message::Greet(greeting, sender) => {
                 self.handle_greeting(greeting, now)?;
                 let _ = sender.send(self.known_leader());
@@ -317,6 +320,7 @@ impl EventLoop {
             // Restart the timer of `keep_alive`. Sending has just woken its runtime anyway.
             self.turn.send_modify(|_| ());
         }
+        outputs.audit.iter().for_each(audit::log);
         self.finish_voter_change(now);
         if let Some(sender) = self.stop_waiter.take_if(|_| self.core.node().may_stop(now)) {
             let _ = sender.try_send(());

@@ -10,6 +10,7 @@ use super::inbox::ControllerInbox;
 use super::metadata_log::MetadataLogReader;
 use super::observers::Observers;
 use super::raft_metrics::RaftMetrics;
+use super::rejected_peers::RejectedPeers;
 use super::request::{ControllerRequest, Outcome};
 use crate::limits::waits::Waits;
 use crate::peers::{Dialer, is_hang_up};
@@ -70,6 +71,7 @@ pub struct ControllerHandle {
     channel: Channel,
     for_clients: Semaphore,
     dialer: Arc<Dialer>,
+    rejected_peers: RejectedPeers,
     metadata: Arc<MetadataCache>,
     broker_epoch: AtomicI64,
     waits: Waits,
@@ -98,6 +100,7 @@ impl ControllerHandle {
             for_clients,
             dialer,
             metadata,
+            rejected_peers: RejectedPeers::default(),
             broker_epoch: AtomicI64::new(-1),
             waits: Waits::default(),
             raft_metrics: Arc::default(),
@@ -139,10 +142,23 @@ impl ControllerHandle {
             return self.dialer.outage(host, *port);
         }
         let outages = self.dialer.outages();
+        if self.are_credentials_rejected() {
+            let causes = Vec::from_iter(self.rejected_peers.cause().into_iter().chain(outages));
+            return Some(format!("credentials are rejected between the nodes: {}", causes.join("; ")));
+        }
         Some(match outages.is_empty() {
             true => "the controllers have no leader".to_owned(),
             false => format!("the controllers have no leader that this node knows of: {}", outages.join("; ")),
         })
+    }
+
+    /// Whether a controller rejects this node, or this node's controller keeps rejecting a peer.
+    pub fn are_credentials_rejected(&self) -> bool {
+        self.dialer.is_rejected() || self.rejected_peers.cause().is_some()
+    }
+
+    pub(crate) fn rejected_peers(&self) -> &RejectedPeers {
+        &self.rejected_peers
     }
 
     /// Whether the active controller is in this process.
@@ -244,11 +260,8 @@ impl ControllerHandle {
     }
 
     /// Asks the active controller to change the voters.
-    pub(crate) async fn change_voters(&self, request: VoterRequest) -> Result<(), ApiError> {
-        match self
-            .ask(ControllerRequest::Peer(&Question::ChangeVoters(request)), limit_of(CHANGE_VOTERS_TIMEOUT_MS))
-            .await
-        {
+    pub(crate) async fn change_voters(&self, sender: Option<&Sender>, request: VoterRequest) -> Result<(), ApiError> {
+        match self.ask(ControllerRequest::ChangeVoters(&request, sender), limit_of(CHANGE_VOTERS_TIMEOUT_MS)).await {
             Some(Outcome::Responded(ControllerResponse::VotersChanged(result))) => result,
             Some(_) => Err(ApiError::bare(KafkaError::UnknownServerError)),
             None => Err(ApiError::bare(KafkaError::RequestTimedOut)),
@@ -264,7 +277,7 @@ impl ControllerHandle {
     }
 
     /// Waits a limited time for this node to apply the record at `offset`, or all that is committed now.
-    async fn apply_briefly(&self, offset: Option<i64>) {
+    pub(crate) async fn apply_briefly(&self, offset: Option<i64>) {
         let applied = async {
             let offset = match offset {
                 Some(offset) => offset,
@@ -329,7 +342,7 @@ impl ControllerHandle {
     ) -> io::Result<Option<Outcome>> {
         if let Some(own) = self.own.as_ref().filter(|_| active.id == self.node_id) {
             let Some(question) = request.question() else { return Ok(Some(Outcome::NotForwarded)) };
-            return Ok(own.inbox.respond(question).await.map(Outcome::of));
+            return Ok(own.inbox.respond(question, request.requester()).await.map(Outcome::of));
         }
         let Some((_, host, port)) = active.endpoints.first() else { return Ok(None) };
         let _turn = match request {

@@ -12,6 +12,7 @@ use ottla_controller::voters::{AddVoter, AskVoter, RemoveVoter, UpdateVoter, Vot
 use ottla_controller::wire::{
     ControllerResponse, Decided, Greeting, Question, QuorumDescription, QuorumLeader, VoterRequest,
 };
+use ottla_metadata::audit::Requester;
 use ottla_metadata::requests::Request;
 use std::io;
 use std::sync::Arc;
@@ -23,9 +24,9 @@ use tokio::sync::oneshot;
 pub(super) const INBOX_CAPACITY: usize = 4096;
 
 pub(super) enum Message {
-    Request(Request, oneshot::Sender<Decided>),
+    Request(Request, Option<Requester>, oneshot::Sender<Decided>),
     DescribeQuorum(oneshot::Sender<QuorumDescription>),
-    ChangeVoters(VoterChange, oneshot::Sender<VoterChanged>),
+    ChangeVoters(VoterChange, Option<Requester>, oneshot::Sender<VoterChanged>),
     /// Another controller says who it is, and asks who leads.
     Greet(Greeting, oneshot::Sender<QuorumLeader>),
     /// Another controller has said who leads.
@@ -52,9 +53,9 @@ pub(super) enum Message {
 impl std::fmt::Debug for Message {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Message::Request(request, _) => write!(f, "Request({request:?})"),
+            Message::Request(request, ..) => write!(f, "Request({request:?})"),
             Message::DescribeQuorum(_) => f.write_str("DescribeQuorum"),
-            Message::ChangeVoters(change, _) => write!(f, "ChangeVoters({change:?})"),
+            Message::ChangeVoters(change, ..) => write!(f, "ChangeVoters({change:?})"),
             Message::Greet(greeting, _) => write!(f, "Greet({greeting:?})"),
             Message::LeaderFound(leader) => write!(f, "LeaderFound({leader:?})"),
             Message::Peer(message) => write!(f, "Peer({message:?})"),
@@ -116,13 +117,15 @@ impl ControllerInbox {
     }
 
     /// Asks this controller. `None` if its inbox is full, or it stops.
-    pub(crate) async fn respond(&self, question: Question) -> Option<ControllerResponse> {
+    pub(crate) async fn respond(&self, question: Question, requester: Option<Requester>) -> Option<ControllerResponse> {
         match question {
             Question::Decide(request) => {
-                self.ask(|sender| Message::Request(request, sender)).await.map(ControllerResponse::Decided)
+                self.ask(|sender| Message::Request(request, requester, sender)).await.map(ControllerResponse::Decided)
             }
             Question::DescribeQuorum => self.ask(Message::DescribeQuorum).await.map(ControllerResponse::Quorum),
-            Question::ChangeVoters(request) => self.change_voters(request).await.map(ControllerResponse::VotersChanged),
+            Question::ChangeVoters(request) => {
+                self.change_voters(request, requester).await.map(ControllerResponse::VotersChanged)
+            }
             Question::Greet(greeting) => {
                 self.ask(|sender| Message::Greet(greeting, sender)).await.map(ControllerResponse::Leader)
             }
@@ -130,13 +133,17 @@ impl ControllerInbox {
     }
 
     /// Asks this controller, active or not, to change the voters. A new voter is asked for its versions in between.
-    pub(crate) async fn change_voters(&self, request: VoterRequest) -> Option<Result<(), ApiError>> {
+    pub(crate) async fn change_voters(
+        &self,
+        request: VoterRequest,
+        requester: Option<Requester>,
+    ) -> Option<Result<(), ApiError>> {
         let mut change = match request {
             VoterRequest::Add(asked) => VoterChange::Add(asked),
             VoterRequest::Remove(asked) => VoterChange::Remove(asked),
         };
         loop {
-            change = match self.ask(|sender| Message::ChangeVoters(change, sender)).await? {
+            change = match self.ask(|sender| Message::ChangeVoters(change, requester.clone(), sender)).await? {
                 VoterChanged::Ask(ask) => {
                     let timeout = Duration::from_millis(ask.timeout_ms);
                     VoterChange::Responded(
@@ -152,7 +159,7 @@ impl ControllerInbox {
 
     /// Asks this controller, active or not, to update a voter's endpoints and versions. Also returns who leads.
     pub(crate) async fn update_voter(&self, asked: UpdateVoter) -> Option<(Result<(), KafkaError>, QuorumLeader)> {
-        match self.ask(|sender| Message::ChangeVoters(VoterChange::Update(asked), sender)).await? {
+        match self.ask(|sender| Message::ChangeVoters(VoterChange::Update(asked), None, sender)).await? {
             VoterChanged::Updated(result, leader) => Some((result, leader)),
             VoterChanged::Ask(_) | VoterChanged::Done(_) => None,
         }

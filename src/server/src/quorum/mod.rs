@@ -5,7 +5,7 @@
 //!   messages), [`channel`] (connections).
 //! - A node's own controller: [`thread`] (start and stop), [`inbox`] (its messages), `event_loop` (what it does with
 //!   them), [`syncer`], [`leader_discovery`], [`metadata_log`] and [`observers`] (its log, and who follows it),
-//!   `keep_alive` (heartbeats during a long decision), [`performance`].
+//!   `keep_alive` (heartbeats during a long decision), [`performance`], `rejected_peers` (who cannot log in to it).
 //! - A node without a controller: [`observer`].
 //! - Both: [`peers`] (requests between nodes), [`notice`] (to the publisher), [`disk_retry`], [`failure_detection`].
 //!
@@ -43,11 +43,13 @@ pub mod peers;
 pub(crate) mod performance;
 pub(crate) mod producer_ids;
 pub mod raft_metrics;
+pub(crate) mod rejected_peers;
 mod request;
 pub(crate) mod syncer;
 pub mod thread;
 mod translation;
 
 pub use cache::MetadataCache;
+pub(crate) use config::other_controllers;
 pub use handle::ControllerHandle;
 pub use notice::{Notice, Published};

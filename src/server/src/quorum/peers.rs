@@ -15,6 +15,8 @@ use ottla_controller::raft::voters::VoterSet;
 use ottla_controller::raft::wire::PeerMessage;
 use ottla_controller::wire::Question;
 use ottla_disk::Failure;
+use ottla_metadata::access::Position;
+use ottla_metadata::audit::Requester;
 use ottla_net::task::boxed;
 use ottla_net::time::{self, Instant};
 use ottla_protocol::api::PEER;
@@ -46,13 +48,17 @@ pub const FRAME_MAX: usize = 100 << 20;
 
 const RAFT: u8 = 0;
 const QUESTION: u8 = 1;
+const ACCESS: u8 = 2;
 
 #[derive(Debug)]
 pub enum FromPeer {
     /// A message of raft, which is not answered.
     Raft(PeerMessage),
-    /// A question, which is answered with an `ControllerResponse`.
-    Question(Question),
+    /// A question, which is answered with an `ControllerResponse`, and the client that has caused it.
+    Question(Question, Option<Requester>),
+    /// A controller asks for the users and ACLs, if this one's metadata is later than its own. Otherwise the response
+    /// is empty.
+    Access(Position),
 }
 
 impl FromPeer {
@@ -72,7 +78,8 @@ impl FromPeer {
         let body = body.slice(body.len() - r.remaining()..);
         match kind {
             RAFT => PeerMessage::decode(&body).map(FromPeer::Raft).map_err(|e| e.to_string()),
-            QUESTION => Question::decode(&body).map(FromPeer::Question),
+            QUESTION => Question::decode(&body).map(|(question, requester)| FromPeer::Question(question, requester)),
+            ACCESS => Position::decode(&mut Reader::new(&body)).map(FromPeer::Access).map_err(|e| e.to_string()),
             other => Err(format!("unknown request kind {other}")),
         }
     }
@@ -86,9 +93,19 @@ fn begin(kind: u8, cluster_id: &str) -> io::Result<BytesMut> {
     Ok(body)
 }
 
-pub(super) fn question_body(cluster_id: &str, question: &Question) -> io::Result<BytesMut> {
+pub(super) fn question_body(
+    cluster_id: &str,
+    question: &Question,
+    requester: Option<&Requester>,
+) -> io::Result<BytesMut> {
     let mut body = begin(QUESTION, cluster_id)?;
-    question.encode(&mut body).map_err(io::Error::other)?;
+    question.encode_for(requester, &mut body).map_err(io::Error::other)?;
+    Ok(body)
+}
+
+pub(crate) fn access_body(cluster_id: &str, own: Position) -> io::Result<BytesMut> {
+    let mut body = begin(ACCESS, cluster_id)?;
+    own.encode(&mut body);
     Ok(body)
 }
 

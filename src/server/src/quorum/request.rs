@@ -21,8 +21,9 @@ use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::METADATA_TOPIC_ID;
 use ottla_client::connection::left_until;
 use ottla_client::text;
-use ottla_controller::wire::{ControllerResponse, OwnFields, Question};
-use ottla_metadata::requests::{Request, Response};
+use ottla_controller::wire::{ControllerResponse, OwnFields, Question, VoterRequest};
+use ottla_metadata::audit::Requester;
+use ottla_metadata::requests::{AlterConfigs, IncrementalAlterConfigs, Request, Response, Via};
 use ottla_net::time::Instant;
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use ottla_protocol::messages::{EnvelopeResponse, FetchRequest};
@@ -36,6 +37,8 @@ pub(super) enum ControllerRequest<'a> {
     Forward { sender: &'a Sender, body: &'a Body, is_for_kafka_only: bool },
     /// Asks for the offset of the last committed record.
     LastCommitted,
+    /// Asks for a change of the voters, in the name of a client.
+    ChangeVoters(&'a VoterRequest, Option<&'a Sender>),
     /// Sends a request that only Ottla controllers support.
     Peer(&'a Question),
 }
@@ -57,8 +60,17 @@ impl ControllerRequest<'_> {
         match self {
             Self::Decide(request, _) => Some(Question::Decide(request.clone())),
             Self::LastCommitted => Some(Question::Decide(Request::CreateTopics(Default::default()))),
+            Self::ChangeVoters(request, _) => Some(Question::ChangeVoters(request.clone())),
             Self::Peer(question) => Some(question.clone()),
             Self::Forward { .. } => None,
+        }
+    }
+
+    /// Returns the client that accompanies [`Self::question`].
+    pub(super) fn requester(self) -> Option<Requester> {
+        match self {
+            Self::Decide(_, sender) | Self::ChangeVoters(_, sender) => sender.map(Sender::requester),
+            _ => None,
         }
     }
 
@@ -93,16 +105,19 @@ impl ControllerRequest<'_> {
             Self::Decide(request, _) if translation::is_brokers_own(request) => {
                 decide(link, request, None, deadline).await
             }
-            Self::Decide(request @ (Request::IncrementalAlterConfigs(_) | Request::AlterConfigs(_)), Some(sender))
-                if accepts_envelopes =>
-            {
-                decide(link, request, Some(sender), deadline).await
-            }
+            // An Envelope cannot say that a request has come through a controller listener.
+            Self::Decide(
+                request @ (Request::IncrementalAlterConfigs(IncrementalAlterConfigs { via: Via::Broker, .. })
+                | Request::AlterConfigs(AlterConfigs { via: Via::Broker, .. })),
+                Some(sender),
+            ) if accepts_envelopes => decide(link, request, Some(sender), deadline).await,
             Self::Decide(request, sender) if is_kafka => decide(link, request, sender, deadline).await,
             Self::LastCommitted if is_kafka => high_watermark(link, channel.cluster_id(), epoch, deadline).await,
-            Self::Peer(_) if is_kafka => Ok(unsupported_by_kafka()),
+            Self::ChangeVoters(..) | Self::Peer(_) if is_kafka => Ok(unsupported_by_kafka()),
             _ => match self.question() {
-                Some(question) => channel.ask_on(link, &question, deadline).await.map(Outcome::of),
+                Some(question) => {
+                    channel.ask_on(link, &question, self.requester().as_ref(), deadline).await.map(Outcome::of)
+                }
                 None => Ok(Outcome::NotForwarded),
             },
         }

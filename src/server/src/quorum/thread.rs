@@ -2,7 +2,7 @@
 
 use super::channel::Channel;
 use super::config::{
-    bootstrap_servers, controller_config, default_listener, deposed_ms, heartbeat_ms, metadata_log_config, raft_params,
+    controller_config, default_listener, deposed_ms, heartbeat_ms, metadata_log_config, other_controllers, raft_params,
     snapshot_config, static_voters,
 };
 use super::disk_retry::{DiskRetry, RetryingStorage};
@@ -264,7 +264,7 @@ fn start_leader_discovery(
     let limit = Duration::from_millis(quorum.request_timeout_ms);
     runtime.spawn(boxed(discover_leader(
         greeting,
-        bootstrap_servers(config),
+        other_controllers(config),
         questions,
         limit,
         receiver,

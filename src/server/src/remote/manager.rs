@@ -59,7 +59,7 @@ pub struct RemoteLogManager {
     pub(super) copy_quota: Mutex<ReplicationQuota>,
     pub(super) fetch_quota: Mutex<ReplicationQuota>,
     pub(super) tasks: Mutex<HashMap<Key, Arc<Tasks>>>,
-    /// Topics whose deletion this process has seen.
+    /// Topics without a deletion note whose deletion this process has seen.
     pub(super) deleted: Mutex<IndexSet<Uuid>>,
     /// Partitions of deleted or untiered topics whose objects are being deleted.
     pub(super) sweeping: Mutex<HashSet<Key>>,

@@ -18,6 +18,7 @@ use ottla_base::work_memory;
 use ottla_client::producer::partitioner::partition_of_key;
 use ottla_config::{BrokerConfig, ConfigError, keys};
 use ottla_metadata::TopicImage;
+use ottla_metadata::notes::deletions::DeletionState;
 use ottla_metadata::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_net::time;
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -35,6 +36,8 @@ const READ_BYTES: i32 = 1 << 20;
 const DECOMPRESSED_BYTES_MAX: usize = 64 << 20;
 /// The backoff between retries. Its sum covers an election after a broker's session has expired.
 const BACKOFFS_MS: [u64; 8] = [20, 80, 200, 500, 1_000, 2_000, 3_000, 4_000];
+/// A unit has about 300 bytes, or 1,400 with the longest topic names.
+const UNITS_PER_BATCH: usize = 100;
 const CREATION_MS_MAX: i32 = 30_000;
 
 pub(super) type KafkaResult<T> = std::result::Result<T, KafkaError>;
@@ -208,12 +211,15 @@ impl RemoteLogMetadata {
         }
     }
 
-    /// Forgets the partitions of deleted topics that have no segment left.
+    /// Forgets the partitions of deleted topics that have no segment left, unless an undelete needs to know why.
     pub(crate) fn forget_deleted(&self) {
         let partitions = Vec::from_iter(self.partitions.lock().values().cloned());
         let image = self.cluster.image();
+        let is_kept =
+            |id| image.deletion(id).or(image.deletion_before(id)).is_some_and(|it| it.state == DeletionState::Kept);
+        let is_wanted = |id| image.topic_by_id(id).is_some() || is_kept(id);
         for replayed in partitions {
-            replayed.segments.lock().retain(|key, segments| !segments.is_empty() || image.topic_by_id(key.0).is_some());
+            replayed.segments.lock().retain(|key, segments| !segments.is_empty() || is_wanted(key.0));
         }
     }
 
@@ -225,8 +231,27 @@ impl RemoteLogMetadata {
 
     /// Writes a record and reads up to it. An error does not prove that the record was not written.
     pub(super) async fn record(&self, event: &Event) -> Result<()> {
-        let key = (event.key().topic_id, event.key().partition);
-        let batch = BatchBuilder::new(0).append_kv(self.clock.now().wall_ms, None, Some(&event.encode()?)).build()?;
+        self.record_batch(std::slice::from_ref(event)).await
+    }
+
+    /// Writes records of one tiered partition in few batches, without dividing a unit.
+    pub(super) async fn record_units(&self, units: &[Vec<Event>]) -> Result<()> {
+        for units in units.chunks(UNITS_PER_BATCH) {
+            self.record_batch(&units.concat()).await?;
+        }
+        Ok(())
+    }
+
+    async fn record_batch(&self, events: &[Event]) -> Result<()> {
+        let Some(first) = events.first() else { return Ok(()) };
+        let key = (first.key().topic_id, first.key().partition);
+        let batch = {
+            let mut builder = BatchBuilder::new(0);
+            for event in events {
+                builder.append_kv(self.clock.now().wall_ms, None, Some(&event.encode()?));
+            }
+            builder.build()?
+        };
         with_retries("written", || async {
             let (topic, index) = self.locate(key)?;
             let producer =

@@ -41,5 +41,9 @@ async fn reason_to_keep(image: &MetadataImage, remote: Option<&Arc<RemoteLogMana
         return Some(format!("it cannot be read now, and may name segments. Try again, {GIVE_UP}"));
     }
     let left = remote.metadata.all_segments().into_iter().find_map(|(_, segments)| segments.all().next().cloned())?;
-    Some(format!("the store still has segments of {}. Wait until they are deleted, {GIVE_UP}", left.key.topic))
+    Some(format!(
+        "the store still has segments of {}. Wait until they are deleted, which `ottla undelete --purge` starts for a \
+         deleted topic, {GIVE_UP}",
+        left.key.topic
+    ))
 }

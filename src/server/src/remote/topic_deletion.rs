@@ -6,12 +6,15 @@
 //! Invariants
 //! - Nothing is deleted merely because a topic or setting is missing from the image, which may come from an old backup.
 //!   A broker that sees a deletion records it in `__remote_log_metadata`, so that any broker can finish it.
+//! - Objects that two topic ids share are deleted only through the one that owns them: the deleted topic until its note
+//!   says that it is restored, and the restored topic from then on. If the note is lost, neither deletes them.
 //! - Tiering counts as off only in an image that has everything that was committed after the segments were read.
 
 use super::manager::{DELETE, RemoteLogManager, is_enabled};
 use crate::replica::Key;
 use ottla_base::ids::Uuid;
 use ottla_config::keys;
+use ottla_metadata::notes::deletions::DeletionState;
 use ottla_net::task::boxed;
 use ottla_storage::remote_log::{Event, SegmentKey, State};
 use ottla_store::{Error, Result};
@@ -23,10 +26,11 @@ const CONTROLLER_TIME_MAX: Duration = Duration::from_secs(10);
 const DELETED_MAX: usize = 65_536;
 
 impl RemoteLogManager {
-    /// Remembers the topics that metadata records have deleted, and starts a sweep.
+    /// Remembers the topics that metadata records have deleted without a note, and starts a sweep.
     pub fn topics_deleted(&self, ids: impl Iterator<Item = Uuid>) {
+        let image = self.cluster.image();
         let mut deleted = self.deleted.lock();
-        deleted.extend(ids);
+        deleted.extend(ids.filter(|id| image.deletion(*id).is_none()));
         if deleted.len() > 2 * DELETED_MAX {
             let old = deleted.len() - DELETED_MAX;
             deleted.drain(..old);
@@ -74,8 +78,19 @@ impl RemoteLogManager {
     async fn mark_for_deletion(&self, key: Key) -> Result<bool> {
         let segments = self.metadata.segments(key);
         let Some(first) = segments.all().next() else { return Ok(false) };
-        if self.cluster.image().topic_by_id(key.0).is_none() {
-            let is_deleted = self.deleted.lock().contains(&key.0);
+        let image = self.cluster.image_full();
+        if image.topic_by_id(key.0).is_none() {
+            let own = image.deletion(key.0).map(|deletion| deletion.state);
+            let before = image.deletion_before(key.0).map(|deletion| deletion.state);
+            let is_deleted = match (own, before) {
+                (Some(DeletionState::Kept), _) | (None, Some(DeletionState::Kept)) => return Ok(false),
+                // In the second case, an undelete had prepared these records and did not finish.
+                (Some(DeletionState::Restored), _) | (None, Some(DeletionState::Erased)) => {
+                    return self.retire(key).await;
+                }
+                (Some(DeletionState::Erased), _) => true,
+                (None, _) => self.deleted.lock().contains(&key.0),
+            };
             if is_deleted && !segments.is_marked {
                 let key = SegmentKey { id: Uuid::nil(), ..first.key.clone() };
                 let mark = Event::Marked { key, broker_id: self.node_id, event_timestamp: self.clock.now().wall_ms };
@@ -97,6 +112,17 @@ impl RemoteLogManager {
             self.record_state(segment, State::DeleteStarted).await?;
         }
         Ok(true)
+    }
+
+    /// Forgets the segments whose objects belong to another topic id, and marks the others for deletion.
+    async fn retire(&self, key: Key) -> Result<bool> {
+        let units = self.metadata.segments(key).retirement(self.node_id, self.clock.now().wall_ms);
+        self.metadata.record_units(&units).await?;
+        let left = self.metadata.segments(key);
+        for segment in left.all().filter(|segment| segment.state == State::CopyStarted) {
+            self.record_state(segment, State::DeleteStarted).await?;
+        }
+        Ok(!left.is_empty())
     }
 
     async fn delete_marked(self: Arc<Self>, key: Key) {

@@ -4,7 +4,8 @@
 //! directory), `future_logs` (moves), `deletion` (deleted topics, strays), `failures` (failed and full disks),
 //! `log_events`, `settings`, `retention`, `hung` (directories that do not respond), `checks` and `repair` (of lost
 //! offsets), `checkpointing`, `cleaned` (the cleaner's checkpoint), `leftovers` (failed renames), `lookups` (by
-//! timestamp), `duplicates` (a partition in two directories).
+//! timestamp), `duplicates` (a partition in two directories), `kept` and `adoption` (the logs of deleted topics,
+//! and their return).
 //!
 //! Owner: the node. Only the `metadata` thread creates and deletes replicas and changes their roles. Any thread looks
 //! them up.
@@ -19,6 +20,7 @@
 //! - A replica stops leading before it is deleted or closed. Nothing is appended afterwards.
 
 use self::deletion::warn_stale_checkpoint;
+pub(super) use self::leftovers::Becomes;
 pub use super::Key;
 use super::changes::ChangeWaiter;
 use super::cleaner_state::{Cleaned, CleanerState};
@@ -26,6 +28,7 @@ use super::directories::Directories;
 pub use super::directories::LogDir;
 use super::effects::EffectRunner;
 use super::fetch_budget::FetchBudget;
+use super::kept_logs::KeptLogs;
 use super::latest::Latest;
 use super::local::{LocalReplicas, TopicReplicas};
 use super::move_state::Moves;
@@ -55,6 +58,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize};
 use tokio::sync::{Notify, Semaphore};
 
+mod adoption;
 mod checkpointing;
 mod checks;
 mod cleaned;
@@ -63,6 +67,7 @@ mod duplicates;
 mod failures;
 mod future_logs;
 mod hung;
+mod kept;
 mod leftovers;
 mod log_events;
 mod lookups;
@@ -113,6 +118,7 @@ pub struct ReplicaManager {
     unsettled: Mutex<Vec<((String, i32), KnownLog)>>,
     /// Stray logs found at startup, until the first image is applied.
     strays: Mutex<Strays>,
+    kept: KeptLogs,
     recovery: Recovery,
     /// The threads that open logs, for each directory; follows the dynamic configuration.
     recovery_threads: AtomicUsize,
@@ -176,6 +182,7 @@ impl ReplicaManager {
         let cleaner = CleanerState::new(&parts.config, cleaned.collect(), uncleaned);
         let delay_ms = u64::try_from(parts.config.topic_settings.file_delete_delay_ms).unwrap_or(0);
         found.deleted.into_iter().for_each(|path| parts.effects.remove_dir_later(path, delay_ms));
+        let kept = KeptLogs::new(parts.dirs.len(), found.kept);
         let lag_ms_max = parts.config.values.of(keys::REPLICA_LAG_TIME_MAX_MS);
         let peers = Arc::new(Peers::new(u64::try_from(lag_ms_max).unwrap_or(0)));
         let throttles = Throttles::new(parts.node_id, &parts.clock, &parts.config);
@@ -196,6 +203,7 @@ impl ReplicaManager {
             defaults: RwLock::new(parts.config.topic_defaults.clone()),
             cleaner,
             strays: Mutex::new(found.strays),
+            kept,
             moves: Moves::new(&parts.config, found.futures),
             scrub: ScrubState::default(),
             throttles,

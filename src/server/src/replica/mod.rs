@@ -9,7 +9,8 @@
 //! (whose fetches skip a replica), [`validation`] (what producers send), [`space`] (free disk space), `flush_timer`
 //! (`flush.ms`), [`watched`] (calls to disks that do not return), [`blocking`] (workers that wait for them), [`scrub`]
 //! (checks of logs), [`recovery`] (how many logs are not open yet), `work_queue` (the threads that open them),
-//! `fetch_budget` (the memory of the fetchers), `confirmations` (followers confirm that a replica still leads).
+//! `fetch_budget` (the memory of the fetchers), `confirmations` (followers confirm that a replica still leads),
+//! `kept_logs` (of deleted topics).
 //!
 //! The modules are layered without cycles: the tasks depend on the manager, which depends on the state that they share.
 //!
@@ -29,8 +30,10 @@ mod flush_timer;
 pub(crate) mod idle_followers;
 pub(crate) mod inbox;
 pub mod isr;
+mod kept_logs;
 mod latest;
 pub(crate) mod local;
+mod low_watermark;
 pub mod manager;
 mod move_state;
 pub mod moves;

@@ -13,6 +13,7 @@
 //!   log is kept, and a new request or the next startup resumes it. The copy of a compacted log then starts over.
 //!   Cancelling a move removes its future log.
 
+use super::manager::Becomes;
 use super::move_state::{Future, Move};
 use super::{ReplicaManager, log_config};
 use ottla_net::time;
@@ -228,7 +229,7 @@ impl ReplicaManager {
         }
         // `future` now holds the old log, which keeps its name if the rename has failed.
         if future.log().dir().ends_with(&live) {
-            self.add_leftover(&name.0, name.1, source, DirKind::Delete);
+            self.add_leftover(&name.0, name.1, source, Becomes::Away(DirKind::Delete));
         }
         *guard = Future::Ended;
         drop(guard);

@@ -9,6 +9,7 @@ use super::effects::EffectRunner;
 use super::flush_timer::FlushTimer;
 use super::idle_followers::{FetchOrigin, IdleFollowers};
 use super::inbox::{Actor, Handle};
+use super::low_watermark::LowWatermarkWaiters;
 use super::producer_count::CountedProducers;
 use super::space::DirSpace;
 use super::waiter::{FetchWaiter, Parked};
@@ -22,9 +23,11 @@ use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, is_internal_topic};
 use ottla_base::sync::Mutex;
 use ottla_config::TopicSettings;
+use ottla_metadata::notes::deletions::Inheritance;
 use ottla_metadata::partition::PartitionRegistration;
 use ottla_metadata::requests::AlteredPartition;
-use ottla_replication::fetch_session::{Slot, Watch};
+use ottla_net::time::{self, Instant};
+use ottla_replication::fetch_session::{Change, Slot, Watch};
 use ottla_replication::partition::report::LogReport;
 use ottla_replication::partition::{
     Acks, AppendFailure, AppendResult, FetchPosition, Fetched, Follow, FollowError, FollowerFetch, IsrProposal,
@@ -42,7 +45,7 @@ use smallvec::SmallVec;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 /// The maximum number of messages in a partition's inbox.
 const INBOX_CAPACITY: usize = 4096;
@@ -118,6 +121,7 @@ pub struct State {
     is_join_check_scheduled: bool,
     /// The appends whose responses wait for a sync because of `flush.messages`, each with its end offset.
     unflushed: Vec<(i64, ProduceToken, AppendInfo)>,
+    low_watermark_waiters: LowWatermarkWaiters,
     producers: CountedProducers,
     /// The last report to the controller.
     reported: Option<LogReport>,
@@ -131,6 +135,7 @@ impl State {
             self.published.watchers.mark(&before, &view);
             self.effects.changes.mark();
         }
+        self.low_watermark_waiters.complete(&self.partition);
         let high_watermark = self.partition.log().high_watermark();
         if let Some(reported) = &mut self.coordinator_high_watermark
             && std::mem::replace(reported, high_watermark) < high_watermark
@@ -454,6 +459,7 @@ impl Replica {
             flush_timer: FlushTimer::default(),
             is_join_check_scheduled: false,
             unflushed: Vec::new(),
+            low_watermark_waiters: LowWatermarkWaiters::default(),
             reported: None,
         };
         Replica {
@@ -605,18 +611,48 @@ impl Replica {
     }
 
     /// Records a follower's fetch. If the follower is idle, returns a `Presence`, and its fetch session may skip this
-    /// replica until the replica marks a change.
-    pub(crate) fn on_follower_fetch(&self, fetch: FollowerFetch, origin: FetchOrigin<'_>) -> Option<Arc<Presence>> {
+    /// replica until the replica marks a change. `start` is the log start offset that the fetch is going to return.
+    pub(crate) fn on_follower_fetch(
+        &self,
+        fetch: FollowerFetch,
+        start: i64,
+        origin: FetchOrigin<'_>,
+    ) -> Option<Arc<Presence>> {
         self.actor.with(|state| {
             let now = state.clock.now();
             let done = state.partition.on_follower_fetch(fetch, now);
             state.schedule_join_check(now);
             state.publish();
             state.respond(done);
+            if state.partition.announce_log_start(fetch.broker, start) {
+                origin.watch.mark(origin.slot, Change::Role);
+            }
             let presence = state.partition.let_follower_idle(fetch);
             self.idle_followers.on_fetch(fetch.broker, origin, presence.clone());
             presence
         })
+    }
+
+    /// Waits until every live replica starts at `start` or above, and returns the lowest start. `metadata` signals
+    /// new images, because a follower's death can end the wait without any change to this partition.
+    pub async fn wait_for_low_watermark(
+        &self,
+        start: i64,
+        mut metadata: watch::Receiver<i64>,
+        deadline: Instant,
+    ) -> Result<i64, KafkaError> {
+        let mut outcome = self.actor.with(|state| state.low_watermark_waiters.add(start));
+        let followed = async {
+            loop {
+                self.actor.with(|state| state.low_watermark_waiters.complete(&state.partition));
+                tokio::select! {
+                    biased;
+                    outcome = &mut outcome => return outcome.unwrap_or(Err(KafkaError::NotLeaderOrFollower)),
+                    Ok(()) = metadata.changed() => {}
+                }
+            }
+        };
+        time::timeout_at(deadline, followed).await.unwrap_or(Err(KafkaError::RequestTimedOut))
     }
 
     /// See [`Partition::on_join_check`].
@@ -708,7 +744,7 @@ impl Replica {
                         self.index
                     );
                 }
-                None => ottla_net::time::sleep(POLL_INTERVAL).await,
+                None => time::sleep(POLL_INTERVAL).await,
             }
         }
     }
@@ -834,10 +870,15 @@ impl Replica {
     }
 
     /// Makes the replica the leader, or updates the ISR of a replica that already leads.
-    pub(crate) fn lead(&self, leadership: &Leadership) -> Result<(), LogError> {
+    pub(crate) fn lead(&self, leadership: &Leadership, inheritance: Option<&Inheritance>) -> Result<(), LogError> {
         self.actor.with(|state| state.has_followers = leadership.replicas.len() > 1);
         let result = self.responding(|partition, now| match partition.lead(leadership, now) {
-            Ok(done) => (done, Ok(())),
+            Ok(mut done) => {
+                let Some(inheritance) = inheritance.filter(|_| partition.is_leader()) else { return (done, Ok(())) };
+                let (later, result) = partition.take_inheritance(inheritance, || oneshot::channel().0, now);
+                done.extend(later);
+                (done, result)
+            }
             Err(error) => (Vec::new(), Err(error)),
         });
         self.idle_followers.on_leadership(&leadership.replicas);

@@ -253,6 +253,10 @@ impl File for WatchedFile {
         self.file.read_at_now(buf, offset)
     }
 
+    fn cache(&self, offset: u64, len: usize) -> io::Result<()> {
+        self.disks.call(self.disk, || self.file.cache(offset, len))
+    }
+
     fn write_vectored_at(&self, parts: &[IoSlice<'_>], offset: u64) -> io::Result<()> {
         self.disks.call(self.disk, || self.file.write_vectored_at(parts, offset))
     }

@@ -60,9 +60,11 @@ impl Watchers {
     /// Tells all fetchers that `view` has replaced `before`.
     pub(crate) fn mark(&self, before: &PartitionView, view: &PartitionView) {
         let is_same_role = view.leader_epoch == before.leader_epoch && view.is_leader == before.is_leader;
+        // DeleteRecords waits until the followers have confirmed a new start.
+        let has_new_start = view.log.log_start_offset != before.log.log_start_offset;
         self.0.lock().retain(|watcher| {
             let Some(watch) = watcher.watch.upgrade() else { return false };
-            let change = if !is_same_role {
+            let change = if !is_same_role || has_new_start && watcher.bound == ReadBound::LogEndOffset {
                 Change::Role
             } else if view.bound(watcher.bound) != before.bound(watcher.bound) {
                 Change::Records

@@ -15,6 +15,7 @@ use crate::limits::unauthenticated::Unauthenticated;
 use crate::node::Node;
 use crate::quorum::envelope::Sender;
 use crate::replica::replica::{QueuedAppend, Replica};
+use crate::telemetry::audit;
 use crate::telemetry::metrics::ErrorCounts;
 use crate::testing::state::as_version::{self, Release};
 use crate::testing::state::consumers::Pause;
@@ -28,6 +29,8 @@ use ottla_base::ids::Uuid;
 use ottla_base::sync::Mutex;
 use ottla_diagnostics::Cause;
 use ottla_metadata::acl::{Operation, Resource};
+use ottla_metadata::audit::{Entry, Requester};
+use ottla_metadata::requests::{Request, Response};
 use ottla_net::time::Instant;
 use ottla_protocol::api::{Listener, PEER};
 use ottla_protocol::frame::finish_frame;
@@ -79,6 +82,12 @@ pub struct ConnectionInfo {
     pub shares: AtomicBool,
     /// Whether a ConsumerGroupHeartbeat has succeeded on this connection.
     pub has_heartbeat: AtomicBool,
+    /// Whether the client has described a group, as admin tools do.
+    pub has_described_group: AtomicBool,
+    /// Whether the client has committed offsets without being a member.
+    pub has_committed: AtomicBool,
+    /// The hash of the last group whose offsets the client has reset.
+    pub last_reset: Mutex<Option<i32>>,
     /// Software name and version from ApiVersions v3+.
     pub software: OnceLock<(String, String)>,
     /// The client id of its first request, shortened.
@@ -119,6 +128,9 @@ impl ConnectionInfo {
             announced_node: false.into(),
             shares: false.into(),
             has_heartbeat: false.into(),
+            has_described_group: false.into(),
+            has_committed: false.into(),
+            last_reset: Mutex::default(),
             software: OnceLock::new(),
             client_id: OnceLock::new(),
             local: None,
@@ -147,6 +159,11 @@ impl ConnectionInfo {
         self.caller().is_some_and(|caller| {
             authorization.authorize(caller, PEER, Operation::ClusterAction, Resource::Cluster, Audit::Quiet).is_ok()
         })
+    }
+
+    /// Whether the peer has come by the only listener on which a broker may speak for another user.
+    pub(crate) fn is_inter_broker(&self) -> bool {
+        *self.listener == *self.node.config.inter_broker_listener
     }
 
     pub(crate) fn caller(&self) -> Option<&Caller> {
@@ -351,6 +368,25 @@ impl RequestContext {
         Some(Sender { principal, address: *address, has_delegation_token: *has_delegation_token, client_id })
     }
 
+    /// Returns the client as the audit log names it. `None` for the node's own requests.
+    pub(crate) fn requester(&self) -> Option<Requester> {
+        Some(self.caller()?.requester(self.client_id()))
+    }
+
+    /// Asks the controller for a change in the client's name, and waits a limited time for this node to apply it.
+    pub(crate) async fn decide(&self, request: Request, timeout_ms: i32) -> Result<Response, ApiError> {
+        self.node().controller.request_for(self.sender().as_ref(), request, timeout_ms).await
+    }
+
+    /// Logs the changes that this request has made without the controller.
+    pub(crate) fn audit(&self, describe: impl FnOnce(&mut Entry)) {
+        if audit::is_enabled() {
+            let mut entry = Entry::new(self.requester().as_ref());
+            describe(&mut entry);
+            audit::log(&entry);
+        }
+    }
+
     /// Checks a permission, and logs a denial. The error is that of the resource's type, or an injected one.
     pub(crate) fn authorize(&self, operation: Operation, resource: Resource<'_>) -> Result<(), KafkaError> {
         let permitted = self.check_permission(operation, resource, Audit::Rejection);
@@ -456,8 +492,9 @@ impl RequestContext {
     pub(crate) fn may_write_some_topic(&self) -> bool {
         let may = |caller: &Caller| {
             let authorization = self.node().security.authorization.as_ref();
-            authorization
-                .is_none_or(|all| all.with(|acls| acls.may_write_some_topic(&caller.principal, caller.address)))
+            authorization.is_none_or(|all| {
+                all.with(|acls| acls.allows_on_some_topic(&caller.principal, caller.address, Operation::Write))
+            })
         };
         self.caller().is_some_and(may)
     }

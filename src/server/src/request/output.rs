@@ -1,6 +1,6 @@
 //! A connection's pending output: response frames as pieces of memory and ranges of files.
 //!
-//! Owner: the connection's task. A large range in the page cache is sent with `sendfile`, unless there is TLS. Other
+//! Owner: the connection's task. A large range is sent from the page cache with `sendfile`, unless there is TLS. Other
 //! ranges are read when the socket is writable, through one buffer of at most `CHUNK` bytes, so that a peer that reads
 //! slowly, or not at all, costs a chunk and not what it asked for. Data in memory, that buffer included, is counted in
 //! the node's budget (see [`crate::limits::budget`]); once responses take half of it, the buffers are of `CHUNK_MIN`
@@ -156,6 +156,10 @@ pub struct Output {
     unflushed: usize,
     /// How much of the first range of a file was found in the page cache, and is not sent yet.
     cached: usize,
+    /// The running disk read that brings that range into the page cache.
+    caching: Option<JoinHandle<io::Result<()>>>,
+    /// Whether such a read has failed, or its pages were evicted at once. The rest of the output is then copied.
+    cannot_cache: bool,
 }
 
 impl Output {
@@ -171,6 +175,8 @@ impl Output {
             chunk_counted: 0,
             unflushed: 0,
             cached: 0,
+            caching: None,
+            cannot_cache: false,
         }
     }
 
@@ -209,7 +215,7 @@ impl Output {
 
     /// Writes like [`Output::poll_write`], but uses `sendfile` where possible.
     pub(crate) fn poll_send(&mut self, cx: &mut Context<'_>, socket: &mut TcpStream) -> Poll<io::Result<usize>> {
-        while self.chunk_at == self.chunk.len() && self.reading.is_none() && self.starts_with_cached_file()? {
+        while self.chunk_at == self.chunk.len() && self.reading.is_none() && ready!(self.poll_cached_file(cx))? {
             ready!(socket.poll_write_ready(cx))?;
             match socket.try_io(Interest::WRITABLE, || self.send(socket)) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
@@ -225,20 +231,33 @@ impl Output {
         self.poll_write(cx, socket)
     }
 
-    /// Whether the next part, or the one after a header, can be sent with `sendfile`.
-    fn starts_with_cached_file(&mut self) -> io::Result<bool> {
-        let range = self.parts.iter().take(2).find(|part| matches!(part, Part::FileRange { .. }));
-        if let (0, Some(Part::FileRange { file, position, len: len @ SENDFILE_MIN.. })) = (self.cached, range)
-            && SENDS_FILES
-            && file.as_std().is_some()
-        {
-            let len = (*len).min(CACHED_MAX);
+    /// Whether the next part, or the one after a header, can be sent with `sendfile`. Waits until it is in the page
+    /// cache.
+    fn poll_cached_file(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<bool>> {
+        while self.cached == 0 && SENDS_FILES {
+            let range = self.parts.iter().take(2).find(|part| matches!(part, Part::FileRange { .. }));
+            let Some(Part::FileRange { file, position, len: len @ SENDFILE_MIN.. }) = range else { break };
+            if file.as_std().is_none() {
+                break;
+            }
+            if let Some(caching) = &mut self.caching {
+                // The page cache itself tells whether the read has succeeded.
+                let _ = ready!(Pin::new(caching).poll(cx));
+            }
+            let was_read = self.caching.take().is_some();
+            let (position, len) = (*position, (*len).min(CACHED_MAX));
             let is_cached = |at: u64| file.read_at_now(&mut [0], at).map(|read| read == Some(1));
-            if is_cached(*position)? && is_cached(position + len as u64 - 1)? {
+            if is_cached(position)? && is_cached(position + len as u64 - 1)? {
                 self.cached = len;
+            } else if was_read || self.cannot_cache {
+                self.cannot_cache = true;
+                break;
+            } else {
+                let file = Arc::clone(file);
+                self.caching = Some(disk_reads::spawn(move || file.cache(position, len)));
             }
         }
-        Ok(self.cached > 0)
+        Poll::Ready(Ok(self.cached > 0))
     }
 
     fn send(&mut self, socket: &TcpStream) -> io::Result<usize> {
@@ -291,6 +310,7 @@ impl Output {
             self.chunk = Vec::new();
             self.chunk_at = 0;
             self.count_chunk(0);
+            self.cannot_cache = false;
         }
     }
 
@@ -724,6 +744,81 @@ mod tests {
             });
         });
         worker.unwrap().join().unwrap();
+    }
+
+    /// A real file that counts as evicted, except for what [`File::cache`] has read.
+    #[derive(Debug)]
+    struct Evicted {
+        file: Arc<dyn File>,
+        can_cache: bool,
+        cached_end: AtomicUsize,
+        attempts: AtomicUsize,
+    }
+
+    impl File for Evicted {
+        fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+            assert!(!self.can_cache || !SENDS_FILES, "the range is copied");
+            self.file.read_at(buf, offset)
+        }
+
+        fn read_at_now(&self, buf: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
+            let is_cached = offset as usize + buf.len() <= self.cached_end.load(Ordering::Relaxed);
+            is_cached.then(|| self.file.read_at(buf, offset)).transpose()
+        }
+
+        fn cache(&self, offset: u64, len: usize) -> io::Result<()> {
+            self.attempts.fetch_add(1, Ordering::Relaxed);
+            if !self.can_cache {
+                return Err(io::ErrorKind::Unsupported.into());
+            }
+            self.file.cache(offset, len).map(|()| self.cached_end.store(offset as usize + len, Ordering::Relaxed))
+        }
+
+        fn as_std(&self) -> Option<&std::fs::File> {
+            self.file.as_std()
+        }
+
+        fn write_vectored_at(&self, _: &[IoSlice<'_>], _: u64) -> io::Result<()> {
+            unreachable!()
+        }
+
+        fn len(&self) -> io::Result<u64> {
+            self.file.len()
+        }
+
+        fn set_len(&self, _: u64) -> io::Result<()> {
+            unreachable!()
+        }
+
+        fn sync(&self) -> io::Result<()> {
+            unreachable!()
+        }
+    }
+
+    #[tokio::test]
+    async fn an_evicted_range_is_cached_and_sent_or_else_copied() {
+        let content = pattern(3 * CACHED_MAX, 9);
+        let (_dir, file) = segment(&content);
+        for (can_cache, attempts) in [(true, 3), (false, 1)] {
+            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let mut near = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+            let (mut far, _) = listener.accept().await.unwrap();
+            let reader = tokio::spawn(async move {
+                let mut got = Vec::new();
+                far.read_to_end(&mut got).await.map(|_| got).unwrap()
+            });
+            let file =
+                Arc::new(Evicted { file: Arc::clone(&file), can_cache, cached_end: 0.into(), attempts: 0.into() });
+            let mut output = Output::new(&Budget::new(1 << 20));
+            output.push(Part::Bytes(Bytes::from_static(b"head")));
+            output.push(Part::FileRange { file: file.clone(), position: 7, len: content.len() - 7 });
+            while !output.is_empty() {
+                std::future::poll_fn(|cx| output.poll_send(cx, &mut near)).await.unwrap();
+            }
+            drop(near);
+            assert!(reader.await.unwrap() == [b"head", &content[7..]].concat());
+            assert_eq!(file.attempts.load(Ordering::Relaxed), if SENDS_FILES { attempts } else { 0 });
+        }
     }
 
     #[test]

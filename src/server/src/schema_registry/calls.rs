@@ -14,6 +14,7 @@ use super::others::other_registry;
 use crate::node::Node;
 use crate::testing::state::controls::Controls;
 use ottla_base::errors::KafkaError;
+use ottla_metadata::audit::Requester;
 use ottla_net::time::{self, Instant};
 use ottla_protocol::api::PEER;
 use ottla_registry::TOPIC;
@@ -38,9 +39,14 @@ enum Attempt {
 
 /// Handles a schema registry call. `sender` is `None` for a call that has come to this node's own port.
 pub async fn respond(node: &Arc<Node>, call: &Call, sender: Option<Sender>) -> Reply {
+    respond_for(None, node, call, sender).await
+}
+
+/// Like [`respond`], with the client that the audit log names.
+pub async fn respond_for(requester: Option<Requester>, node: &Arc<Node>, call: &Call, sender: Option<Sender>) -> Reply {
     // A broker that forwards a client's call has already paused it for any reset in progress.
     let controls = node.testing.controls.as_ref().filter(|_| sender != Some(Sender::Broker));
-    let reply = respond_when_released(node, call, sender, controls).await;
+    let reply = respond_when_released(node, call, requester, sender, controls).await;
     // `ottla schema-registry` keeps no state, so its broker reports its clients' calls.
     if sender == Some(Sender::Port) {
         node.note_registry_call(call, &reply);
@@ -62,22 +68,24 @@ fn warn_of_ignored_level(node: &Node, call: &Call) {
 
 /// Handles the node's own call, even while a reset has paused client requests.
 pub async fn respond_at_once(node: &Arc<Node>, call: &Call) -> Reply {
-    respond_when_released(node, call, None, None).await
+    respond_when_released(node, call, None, None, None).await
 }
 
 async fn respond_when_released(
     node: &Arc<Node>,
     call: &Call,
+    requester: Option<Requester>,
     sender: Option<Sender>,
     controls: Option<&Controls>,
 ) -> Reply {
-    let request = match Request::of(call) {
+    let mut request = match Request::of(call) {
         Ok(request) if matches!(request.route, Route::Fixed(_) | Route::ClusterId | Route::ServerVersion) => {
             return node.schemas.empty().decide(&request).reply;
         }
         Ok(request) => request,
         Err(error) => return error.into(),
     };
+    request.requester = requester;
     let begin = Instant::now();
     let mut backoff = BACKOFF_MIN;
     loop {
@@ -126,7 +134,7 @@ async fn attempt(node: &Arc<Node>, call: &Call, mut request: Request, sender: Op
     } else if leader != node.id && sender == Some(Sender::Broker) {
         return no_leader("it has moved");
     } else if leader != node.id {
-        return forward(node, leader, call).await;
+        return forward(node, leader, &call.with_requester(request.requester.as_ref())).await;
     }
     let replica = match node.find_replica(TOPIC, 0) {
         Ok(replica) if replica.is_leader() => replica,

@@ -43,13 +43,14 @@ pub struct MemberStatus {
 impl GroupCoordinators {
     /// Returns the status of a group that this node coordinates, or `None` if the group does not exist.
     pub async fn status(&self, group: &str, image: Arc<MetadataImage>) -> Result<Option<GroupStatus>, KafkaError> {
-        self.read(
-            group,
-            (group.to_owned(), image),
-            |it, (id, image)| it.steps_of_group(id) + it.offsets().count_of_group(id) + image.topic_count(),
-            |it, (id, image)| status(it, id, image),
-        )
-        .await
+        self.reader()
+            .read(
+                group,
+                (group.to_owned(), image),
+                |it, (id, image)| it.steps_of_group(id) + it.offsets().count_of_group(id) + image.topic_count(),
+                |it, (id, image)| status(it, id, image),
+            )
+            .await
     }
 }
 

@@ -8,7 +8,7 @@
 //! 4. At SyncGroup the new generation's records go through `Shard::settle`: append, replay, high watermark, responses.
 
 use super::brokers::Brokers;
-use super::runtime::{Host, Kind, LogUse, Shards};
+use super::runtime::{Host, Kind, LogUse, Reader, Shards, Submitted};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_base::rng::Rng;
@@ -138,7 +138,7 @@ impl GroupCoordinators {
         group: &str,
         read: fn(&GroupCoordinator, &Arc<str>) -> R,
     ) -> Result<R, KafkaError> {
-        self.read(group, group.into(), |_, _| 1, read).await
+        self.reader().read(group, group.into(), |_, _| 1, read).await
     }
 
     /// Builds a response that costs `steps`. For a large one, another thread takes over this worker's tasks meanwhile.
@@ -189,20 +189,13 @@ impl GroupCoordinators {
         }
     }
 
-    /// Serves an OffsetFetch without `require_stable`.
-    pub(crate) async fn offset_fetch(&self, request: OffsetFetchRequest) -> Result<OffsetFetchResponse, KafkaError> {
-        let group = request.group_id.clone();
-        self.read(&group, request, GroupCoordinator::steps_of_fetch, GroupCoordinator::offset_fetch).await
+    /// Submits the deletion of a group without awaiting it.
+    pub(crate) async fn submit_deletion(&self, group: &str) -> Submitted<GroupResponse> {
+        self.submit(self.partition_for(group), GroupRequest::DeleteGroups(vec![group.to_owned()])).await
     }
 
-    pub async fn describe(&self, group: &str, api_version: i16) -> Result<DescribedGroup, KafkaError> {
-        self.read(
-            group,
-            (group.to_owned(), api_version),
-            |coordinator, (id, _)| coordinator.steps_of_group(id),
-            |coordinator, (id, api_version)| coordinator.describe_group(id, *api_version),
-        )
-        .await
+    pub(crate) async fn has_had_members(&self, group: &str) -> Result<bool, KafkaError> {
+        self.reader().read(group, group.to_owned(), |_, _| 1, |coordinator, id| coordinator.has_had_members(id)).await
     }
 
     /// Lists the groups of each shard of this node.
@@ -213,7 +206,7 @@ impl GroupCoordinators {
     ) -> Result<Vec<Vec<ListedGroup>>, KafkaError> {
         self.read_all(
             Arc::new((states, types)),
-            |coordinator, filters| coordinator.steps_of_all() * (1 + (filters.0.len() + filters.1.len()) / 16),
+            |coordinator, filters| coordinator.steps_of_list() * (1 + (filters.0.len() + filters.1.len()) / 16),
             |coordinator, filters| coordinator.list_groups(&filters.0, &filters.1),
         )
         .await
@@ -235,13 +228,35 @@ impl GroupCoordinators {
         &self.kind.config.meters
     }
 
-    /// Removes the committed offsets of deleted topics. This runs in the background, because there may be many.
+    /// Removes the committed offsets of deleted topics, and follows the deletion notes. This runs in the background,
+    /// because there may be many.
     pub fn topics_deleted(self: &Arc<Self>, topics: Vec<DeletedTopic>) {
         // Skip this if there is no offsets topic, or the event could reach coordinators that are created after a reset.
         if self.host.metadata.latest().topic(CONSUMER_OFFSETS_TOPIC).is_some() {
             let this = Arc::clone(self);
             self.host.runtime.spawn_blocking(move || this.notify_all(|| GroupRequest::TopicsDeleted(topics.clone())));
         }
+    }
+}
+
+impl Reader<'_, GroupKind> {
+    /// Serves an OffsetFetch without `require_stable`.
+    pub(crate) async fn offset_fetch(
+        &mut self,
+        request: OffsetFetchRequest,
+    ) -> Result<OffsetFetchResponse, KafkaError> {
+        let group = request.group_id.clone();
+        self.read(&group, request, GroupCoordinator::steps_of_fetch, GroupCoordinator::offset_fetch).await
+    }
+
+    pub async fn describe(&mut self, group: &str, api_version: i16) -> Result<DescribedGroup, KafkaError> {
+        self.read(
+            group,
+            (group.to_owned(), api_version),
+            |coordinator, (id, _)| coordinator.steps_of_group(id),
+            |coordinator, (id, api_version)| coordinator.describe_group(id, *api_version),
+        )
+        .await
     }
 }
 

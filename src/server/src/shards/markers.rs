@@ -110,14 +110,19 @@ impl Transactions {
 
     async fn begin_to_write(&self, marker: Marker, topic: &str, index: i32) -> Result<Writing, KafkaError> {
         let host = &self.shards.host;
-        let replica = host.metadata.latest().topic_id(topic).and_then(|id| self.replicas.get(id, index));
+        let wall_ms = host.clock.now().wall_ms;
+        let replica = {
+            let image = host.metadata.latest();
+            let id = image.topic_id(topic).filter(|_| !image.is_marker_early(topic, marker.producer.id, wall_ms));
+            id.and_then(|id| self.replicas.get(id, index))
+        };
         let replica = replica.ok_or(KafkaError::UnknownTopicOrPartition)?;
         if topic == CONSUMER_OFFSETS_TOPIC {
             return Ok(Writing::Offsets(
                 self.groups.submit(Some(index), GroupRequest::CompleteTransaction(marker)).await,
             ));
         }
-        let (batch, txn) = marker.batch(host.clock.now().wall_ms)?;
+        let (batch, txn) = marker.batch(wall_ms)?;
         replica.meters.mark(TopicMeter::TotalProduceRequests, 1);
         let size = BatchSize::of(&batch);
         let (token, appended) = oneshot::channel();

@@ -9,10 +9,13 @@
 //! - Nobody holds a shard's lock for more than small work, and a shard does its jobs in the order in which they came.
 //! - Every request that was handed to a shard gets a response, at the latest when the shard is unloaded.
 //! - No response of a shard is returned if another broker may have replaced this one. All of them pass through
-//!   [`Submitted`], which asks `leadership`.
+//!   [`Submitted`] or `reading`, which ask `leadership`.
 
 mod leadership;
 mod loading;
+mod reading;
+
+pub use reading::Reader;
 
 use crate::errors;
 use crate::limits::waits::Waits;
@@ -373,76 +376,6 @@ impl<K: Kind> Shards<K> {
         for handle in self.active_handles() {
             self.enter(&handle, &mut handle.place.lock(), Job::Request(request(), None));
         }
-    }
-
-    /// Runs a pure read at the coordinator of `key`. `steps` says how much work `read` is.
-    pub(super) async fn read<Q: Send + 'static, R: Send + 'static>(
-        &self,
-        key: &str,
-        query: Q,
-        steps: fn(&K::Machine, &Q) -> usize,
-        read: fn(&K::Machine, &Q) -> R,
-    ) -> Result<R, KafkaError> {
-        let (handle, leadership) = self.serving(self.partition_for(key)).await?;
-        self.begin_to_read(&handle, leadership, query, steps, read).response().await
-    }
-
-    /// Runs a pure read at all shards, in the order of their partitions. If one may have been replaced, the error is
-    /// COORDINATOR_LOAD_IN_PROGRESS, the only one that Java retries for both ListGroups and ListTransactions.
-    pub(super) async fn read_all<Q: Clone + Send + 'static, R: Send + 'static>(
-        &self,
-        query: Q,
-        steps: fn(&K::Machine, &Q) -> usize,
-        read: fn(&K::Machine, &Q) -> R,
-    ) -> Result<Vec<R>, KafkaError> {
-        let served = |slot: &&Slot<K::Machine>| !matches!(slot, Slot::Failed);
-        let handles: Result<Vec<_>, _> = self.shards.read().values().filter(served).map(Slot::handle).collect();
-        let mut all = Vec::new();
-        let mut since_pause = 0;
-        for handle in handles? {
-            // Yield regularly, because many small reads add up.
-            if since_pause >= STEPS_LARGE {
-                since_pause = 0;
-                tokio::task::yield_now().await;
-            }
-            let counted = |machine: &K::Machine, query: &Q| {
-                let steps = steps(machine, query);
-                since_pause += steps;
-                steps
-            };
-            let leadership = self.confirmed(&handle).await.map_err(|_| KafkaError::CoordinatorLoadInProgress)?;
-            let begun = self.begin_to_read(&handle, leadership, query.clone(), counted, read);
-            match begun.outcome().await {
-                // The shard has moved meanwhile.
-                Err(KafkaError::NotCoordinator) => {}
-                outcome => all.push(outcome?.map_err(|_| KafkaError::CoordinatorLoadInProgress)?),
-            }
-        }
-        Ok(all)
-    }
-
-    fn begin_to_read<Q: Send + 'static, R: Send + 'static>(
-        &self,
-        handle: &Arc<ShardHandle<K::Machine>>,
-        leadership: Leadership,
-        query: Q,
-        steps: impl FnOnce(&K::Machine, &Q) -> usize,
-        read: fn(&K::Machine, &Q) -> R,
-    ) -> Submitted<R> {
-        Submitted(handle.lock_unless_full().map(|mut place| {
-            let (sender, receiver) = oneshot::channel();
-            let here = place.state.as_ref().map(|state| state.shard.state());
-            // Sending fails only if the client has disconnected, which is harmless.
-            match here.filter(|machine| steps(machine, &query) < STEPS_LARGE) {
-                Some(_) if *handle.is_unloaded.lock() => {}
-                Some(machine) => _ = sender.send(read(machine, &query)),
-                None => {
-                    let job = Job::Read(Box::new(move |machine| _ = sender.send(read(machine, &query))));
-                    self.defer(handle, &mut place, job);
-                }
-            }
-            (receiver, leadership)
-        }))
     }
 
     /// How many shards are loading, active and failed.

@@ -7,17 +7,18 @@
 
 use super::runtime::{Host, Kind, LogUse, Shards};
 use crate::replica::Replica;
+use crate::telemetry::audit;
 use ottla_base::errors::KafkaError;
 use ottla_base::rng::Rng;
 use ottla_base::sync::Mutex;
 use ottla_coordinator::runtime::Shard;
 use ottla_metadata::MetadataImage;
+use ottla_metadata::audit::Entry;
 use ottla_metadata::notes::Note;
 use ottla_record::compression::Compression;
 use ottla_registry::call::Reply;
 use ottla_registry::machine::{Registry, RegistryConfig};
 use ottla_registry::request::Request;
-use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
@@ -58,8 +59,8 @@ impl Kind for SchemaKind {
         Registry::new(self.config.clone()).with_metadata(Arc::clone(image))
     }
 
-    fn call(&self, _: i32, call: Infallible) {
-        match call {}
+    fn call(&self, _: i32, entry: Entry) {
+        audit::log(&entry);
     }
 }
 

@@ -10,13 +10,13 @@
 //! 5. The coordinator records that the transaction is complete, and decides the requests that have waited for this.
 
 use super::brokers::Brokers;
-use super::runtime::{Kind, LogUse, Shards, Submitted};
+use super::runtime::{Kind, LogUse, Reader, Shards, Submitted};
 use super::{GroupCoordinators, VERIFIER_CLIENT_ID};
 use crate::quorum::ControllerHandle;
 use crate::quorum::producer_ids::ProducerIds;
 use crate::replica::ReplicaManager;
 use ottla_base::errors::KafkaError;
-use ottla_base::ids::TRANSACTION_STATE_TOPIC;
+use ottla_base::ids::{TRANSACTION_STATE_TOPIC, Uuid};
 use ottla_base::rng::Rng;
 use ottla_client::{StrBytes, text};
 use ottla_config::{BrokerConfig, keys};
@@ -26,6 +26,9 @@ use ottla_coordinator::transaction::{Transaction, TransactionConfig, Transaction
 use ottla_diagnostics::activity::Recorder;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::notes::Note;
+use ottla_metadata::notes::deletions::Outcome;
+use ottla_metadata::requests::Request;
+use ottla_net::time;
 use ottla_record::compression::Compression;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,6 +38,19 @@ use std::time::Duration;
 /// How late a development node sends markers, so that a test misses a commit that it reads at once, as on Kafka. An idle
 /// Kafka 4.4.0 takes 2 to 7 ms. A longer delay would fail programs that start a new reader after the commit.
 const DEVELOPMENT_MARKERS_DELAY_MS: u64 = 5;
+const OUTCOME_TIMEOUT_MS: i32 = 30_000;
+/// The least time between two failing attempts to store an outcome, each of which is logged.
+const OUTCOME_RETRY: Duration = Duration::from_secs(5);
+
+impl Reader<'_, TransactionKind> {
+    pub async fn describe(&mut self, id: &str) -> Result<Transaction, KafkaError> {
+        if id.is_empty() {
+            return Err(KafkaError::InvalidRequest);
+        }
+        let described = self.read(id, id.to_owned(), |_, _| 1, |coordinator, id| coordinator.describe(id));
+        described.await?.ok_or(KafkaError::TransactionalIdNotFound)
+    }
+}
 
 #[derive(Debug)]
 pub struct Transactions {
@@ -82,6 +98,10 @@ impl Kind for TransactionKind {
                 Call::WriteMarkers(call) => {
                     let errors = this.send_markers(&call).await;
                     TransactionRequest::MarkersWritten(call, errors)
+                }
+                Call::NoteOutcomes(id, outcomes) => {
+                    Box::pin(this.note_outcomes(&id, outcomes)).await;
+                    TransactionRequest::OutcomesNoted(id)
                 }
             };
             this.shards.notify(index, response);
@@ -142,6 +162,19 @@ impl Transactions {
         self.producer_ids.next(&self.controller).await
     }
 
+    async fn note_outcomes(&self, id: &str, outcomes: Vec<(Uuid, Outcome)>) {
+        let earliest_retry = time::Instant::now() + OUTCOME_RETRY;
+        let request = Request::NoteOutcomes(outcomes);
+        if let Err(error) = self.controller.request_and_apply(request, OUTCOME_TIMEOUT_MS).await {
+            tracing::warn!(
+                "Cannot store the outcome of a transaction of transactionalId {id:?} in a deleted topic: {error}. The \
+                 producer cannot begin another transaction until a retry succeeds, or the topic is purged or expires. \
+                 Check that a controller is active, and that it runs this release."
+            );
+            time::sleep_until(earliest_retry).await;
+        }
+    }
+
     /// Carries out an operation, if this node coordinates `id`.
     pub async fn request(&self, id: &str, operation: Operation) -> TransactionResponse {
         self.submit(id, operation, true).await.response().await?
@@ -161,14 +194,6 @@ impl Transactions {
         let request =
             if waits_for_markers { TransactionRequest::Operation } else { TransactionRequest::WithoutWaiting };
         self.shards.submit(self.shards.partition_for(id), request(id.into(), operation)).await
-    }
-
-    pub async fn describe(&self, id: &str) -> Result<Transaction, KafkaError> {
-        if id.is_empty() {
-            return Err(KafkaError::InvalidRequest);
-        }
-        let described = self.shards.read(id, id.to_owned(), |_, _| 1, |coordinator, id| coordinator.describe(id));
-        described.await?.ok_or(KafkaError::TransactionalIdNotFound)
     }
 
     /// Lists the (transactional id, producer id, state) of this node's transactions, in Kafka's order. Blocks, so it

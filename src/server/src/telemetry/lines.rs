@@ -1,14 +1,19 @@
 //! Writes log lines to standard output. Threads put lines into a bounded queue, and one thread writes them. A reader
 //! that stalls blocks only that thread.
 //!
-//! Lines that do not fit are dropped. Their count is logged in their place once the reader resumes.
+//! Lines that do not fit are dropped. Their count is logged in their place once the reader resumes. The audit log has
+//! its own share of the queue, so that neither a large change nor a flood of other lines displaces the other.
 
+use super::audit;
+use ottla_metadata::audit::ENTRY_BYTES_MAX;
 use std::io::{self, Write};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// The maximum size of the queue. The writer thread may hold the same amount again.
+/// The maximum size of the queue's ordinary lines. The writer thread may hold a full queue again.
 const BYTES_MAX: usize = 1 << 20;
+/// The same for the lines of the audit log.
+const AUDIT_BYTES_MAX: usize = 4 * ENTRY_BYTES_MAX;
 /// The capacity that stays reserved when nothing waits.
 const IDLE_BYTES: usize = 4 << 10;
 /// How long the end of the process waits for a reader.
@@ -29,13 +34,21 @@ pub struct Lines {
 #[derive(Debug)]
 struct Queue {
     bytes: Vec<u8>,
+    /// How many of `bytes` belong to the audit log.
+    audit_bytes: usize,
     dropped: u64,
     is_writing: bool,
 }
 
+#[derive(Clone, Copy, Debug)]
+enum Share {
+    Ordinary,
+    Audit,
+}
+
 impl Lines {
     const fn new() -> Lines {
-        let queue = Queue { bytes: Vec::new(), dropped: 0, is_writing: false };
+        let queue = Queue { bytes: Vec::new(), audit_bytes: 0, dropped: 0, is_writing: false };
         Lines { queue: Mutex::new(queue), more: Condvar::new(), done: Condvar::new() }
     }
 
@@ -43,12 +56,16 @@ impl Lines {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Queues a line, or counts it as dropped if the queue is full.
-    pub(crate) fn push(&self, line: &[u8]) {
+    /// Queues a line, or counts it as dropped if its share of the queue is full.
+    fn push(&self, share: Share, line: &[u8]) {
         let mut queue = self.queue();
-        if queue.bytes.len() + line.len() > BYTES_MAX {
-            queue.dropped += 1;
-            return;
+        match share {
+            Share::Ordinary if queue.bytes.len() - queue.audit_bytes + line.len() <= BYTES_MAX => {}
+            Share::Audit if queue.audit_bytes + line.len() <= AUDIT_BYTES_MAX => queue.audit_bytes += line.len(),
+            Share::Ordinary | Share::Audit => {
+                queue.dropped += 1;
+                return;
+            }
         }
         queue.bytes.extend_from_slice(line);
         self.more.notify_one();
@@ -66,6 +83,7 @@ impl Lines {
             }
             queue.is_writing = true;
             std::mem::swap(&mut bytes, &mut queue.bytes);
+            queue.audit_bytes = 0;
             let dropped = std::mem::take(&mut queue.dropped);
             drop(queue);
             super::report::copy_warnings(&bytes);
@@ -93,12 +111,19 @@ pub(crate) fn exit(code: i32) -> ! {
 }
 
 /// The writer for `tracing`, which hands a line over whole.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct LineWriter;
+#[derive(Clone, Copy, Debug)]
+pub struct LineWriter(Share);
+
+impl LineWriter {
+    /// Returns the writer for the lines of a `tracing` target.
+    pub fn of(target: &str) -> LineWriter {
+        LineWriter(if target == audit::LOGGER { Share::Audit } else { Share::Ordinary })
+    }
+}
 
 impl Write for LineWriter {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        LINES.push(line);
+        LINES.push(self.0, line);
         Ok(line.len())
     }
 
@@ -131,17 +156,30 @@ mod tests {
     }
 
     #[test]
+    fn audit_lines_and_other_lines_do_not_displace_each_other() {
+        let shares = [(audit::LOGGER, AUDIT_BYTES_MAX), ("kafka.Kafka$", BYTES_MAX)];
+        for order in [shares, [shares[1], shares[0]]] {
+            let (lines, line) = (Lines::new(), [b'x'; 1 << 10]);
+            for (target, bytes_max) in order {
+                (0..=bytes_max / line.len()).for_each(|_| lines.push(LineWriter::of(target).0, &line));
+            }
+            let queue = lines.queue();
+            assert_eq!((queue.bytes.len(), queue.dropped), (AUDIT_BYTES_MAX + BYTES_MAX, 2));
+        }
+    }
+
+    #[test]
     fn logging_never_blocks_on_the_reader_and_dropped_lines_are_counted() {
         static LINES: Lines = Lines::new();
         let (written, lines) = mpsc::channel();
         let (reads, read) = mpsc::channel();
         std::thread::spawn(move || LINES.write_to(Pipe { written, read }));
-        LINES.push(b"first\n");
+        LINES.push(Share::Ordinary, b"first\n");
         assert_eq!(lines.recv().unwrap(), b"first\n");
         // These calls return although the reader has stalled.
         let line = [b'x'; 1 << 10];
         for _ in 0..BYTES_MAX / line.len() + 3 {
-            LINES.push(&line);
+            LINES.push(Share::Ordinary, &line);
         }
         LINES.finish();
         assert_eq!(LINES.queue().dropped, 3);
@@ -149,11 +187,11 @@ mod tests {
         assert_eq!(lines.recv().unwrap().len(), BYTES_MAX);
         assert_eq!(LINES.queue().dropped, 0);
         reads.send(()).unwrap();
-        LINES.push(b"last\n");
+        LINES.push(Share::Ordinary, b"last\n");
         assert_eq!(lines.recv().unwrap(), b"last\n");
         // The reader has gone.
         drop(reads);
-        LINES.push(b"unheard\n");
+        LINES.push(Share::Ordinary, b"unheard\n");
         LINES.finish();
         assert!(LINES.queue().bytes.is_empty());
     }

@@ -79,6 +79,7 @@ impl Level {
 /// a logger that events name directly as their target.
 const LOGGERS: &[(&str, &str)] = &[
     ("kafka.Kafka$", ""),
+    (super::audit::LOGGER, ""),
     ("kafka.coordinator.group.GroupCoordinator", "ottla_server::shards"),
     ("kafka.coordinator.transaction.TransactionCoordinator", "ottla_server::shards::brokers"),
     ("kafka.coordinator.transaction.TransactionCoordinator", "ottla_server::shards::transactions"),

@@ -1,7 +1,8 @@
 //! A node's logs and metrics: where raft-rs' log goes, [`loggers`] (levels of the log), [`lines`] (their way to
 //! standard output), [`metrics`] (what is counted), [`rejections`] (the rate limit of lines about clients), [`request_log`],
-//! [`failed_requests`] and [`report`] (for people who test).
+//! [`failed_requests`] and [`report`] (for people who test), and [`audit`] (who has changed what).
 
+pub(crate) mod audit;
 pub mod failed_requests;
 pub mod lines;
 pub mod loggers;

@@ -53,6 +53,18 @@ impl RejectionLog {
         self.warnings.admit(address.unwrap_or(Ipv4Addr::UNSPECIFIED.into()), kind, what)
     }
 
+    /// Warns of a login with an invalid token, unless the rate limit holds that back.
+    pub fn warn_of_token(&self, address: IpAddr, why: &str) {
+        let address = address.to_canonical();
+        let what = format!("Could not validate the access token from {address}: {why}");
+        if self.admit_warning(Some(address), "INVALID_TOKEN", &what) {
+            tracing::warn!(
+                target: ottla_security::sasl::TOKEN_LOGGER,
+                "{what}. The login is rejected. Check the client's token against the listener's OAUTHBEARER settings."
+            );
+        }
+    }
+
     /// Logs the counts that have not been logged yet.
     pub fn log_counts(&self) {
         self.rejections.log_counts();
@@ -94,5 +106,18 @@ impl Limit {
             );
         }
         is_counting
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn repeated_warnings_of_a_token_are_counted_instead_of_logged() {
+        let log = RejectionLog::default();
+        (0..100).for_each(|_| log.warn_of_token(Ipv4Addr::LOCALHOST.into(), "it has expired"));
+        let what = "Could not validate the access token from 127.0.0.1: it has expired";
+        assert_eq!(log.warnings.0.lock().end_interval().repeated, [(what.to_owned(), 99)]);
     }
 }

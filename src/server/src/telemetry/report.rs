@@ -6,7 +6,7 @@
 use ottla_base::sync::Mutex;
 use std::collections::VecDeque;
 use std::fmt::Display;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
@@ -18,6 +18,10 @@ pub const WARNINGS_MAX: usize = 20;
 pub const STANDING_WARNING: &str = "The test controls are on";
 /// A test package prints the end of this file if no node can return the report.
 const WARNINGS_FILE: &str = "warnings";
+/// A larger file of warnings is reduced to those that a report shows.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+/// A longer warning is truncated, so that the reduced file is much smaller than [`FILE_BYTES_MAX`].
+const WARNING_BYTES_MAX: usize = 8 << 10;
 /// A test package prints each line of this file, also if its tests pass.
 const STARTUP_WARNINGS_FILE: &str = "startup-warnings";
 
@@ -26,6 +30,7 @@ static COPIER: LazyLock<Mutex<Copier>> = LazyLock::new(Mutex::default);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Section {
     Diagnoses,
+    DeadLetters,
     Activity,
     Warnings,
     FailedRequests,
@@ -37,6 +42,7 @@ impl Section {
     pub fn render(self, lines: impl IntoIterator<Item = impl Display>) -> String {
         let heading = match self {
             Section::Diagnoses => "diagnoses",
+            Section::DeadLetters => "the headers of the last dead letters",
             Section::Activity => "what happened to the records",
             Section::Warnings => "the broker's last warnings",
             Section::FailedRequests => "the last failed requests",
@@ -98,7 +104,7 @@ pub fn keep_last<T>(warnings: &mut VecDeque<T>, warning: T) {
 
 #[derive(Debug, Default)]
 struct Copier {
-    /// The file of warnings, and the id of this node.
+    /// The report directory, and the id of this node.
     target: Option<(PathBuf, i32)>,
     /// The timestamp and text of each warning that is not written yet. Startup logs some before the directory exists.
     pending: VecDeque<(String, String)>,
@@ -106,25 +112,37 @@ struct Copier {
 
 impl Copier {
     fn open(&mut self, dir: &Path, node: i32) {
-        self.target = Some((dir.join(WARNINGS_FILE), node));
+        self.target = Some((dir.to_owned(), node));
         self.flush();
     }
 
     fn copy(&mut self, log: &str) {
         for (time, text) in log.lines().filter_map(split_line).filter(|(_, text)| is_warning(text)) {
+            let text = &text[..text.floor_char_boundary(WARNING_BYTES_MAX)];
             keep_last(&mut self.pending, (time.to_owned(), text.to_owned()));
         }
         self.flush();
     }
 
     fn flush(&mut self) {
-        let Some((path, node)) = self.target.as_ref().filter(|_| !self.pending.is_empty()) else { return };
+        let Some((dir, node)) = self.target.as_ref().filter(|_| !self.pending.is_empty()) else { return };
         let lines = self.pending.drain(..).map(|(time, text)| format!("[{time}] node {node}: {text}\n"));
-        // A single write keeps the lines of several nodes apart. The file is not kept open, because Windows could not
-        // remove its directory then. A failure is not logged, because that warning would fail too.
-        let text = String::from_iter(lines);
-        let _ = File::options().create(true).append(true).open(path).and_then(|mut it| it.write_all(text.as_bytes()));
+        // A failure is not logged, because that warning would fail too.
+        let _ = append(dir, *node, &String::from_iter(lines));
     }
+}
+
+/// The file is not kept open, because Windows could not remove its directory then.
+fn append(dir: &Path, node: i32, lines: &str) -> io::Result<()> {
+    let path = dir.join(WARNINGS_FILE);
+    if fs::metadata(&path).is_ok_and(|it| it.len() + lines.len() as u64 > FILE_BYTES_MAX) {
+        // What another node appends meanwhile is lost. A lock would prevent that, but a paused node could hold it.
+        let staged = dir.join(format!("{WARNINGS_FILE}.{node}.staged"));
+        fs::write(&staged, String::from_iter(last_warnings(dir).iter().map(|line| format!("{line}\n"))))?;
+        fs::rename(staged, &path)?;
+    }
+    // A single write keeps the lines of several nodes apart.
+    File::options().create(true).append(true).open(path)?.write_all(lines.as_bytes())
 }
 
 #[cfg(test)]
@@ -144,9 +162,27 @@ mod tests {
     }
 
     #[test]
+    fn the_file_is_bounded_and_always_has_the_last_warnings() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut copier = Copier::default();
+        copier.open(dir.path(), 1);
+        let size = || fs::metadata(dir.path().join(WARNINGS_FILE)).unwrap().len();
+        let mut previous_size = 0;
+        for time in 1000..1300 {
+            copier.copy(&format!("[{time}] WARN {}\n", "é".repeat(WARNING_BYTES_MAX)));
+            assert!(size() <= FILE_BYTES_MAX);
+            if size() < std::mem::replace(&mut previous_size, size()) {
+                let times = last_warnings(dir.path()).into_iter().map(|line| line[1..5].parse::<usize>().unwrap());
+                assert!(times.eq(time + 1 - WARNINGS_MAX..=time));
+            }
+        }
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+    }
+
+    #[test]
     fn a_line_that_is_not_utf8_hides_no_later_warning() {
         let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join(WARNINGS_FILE), b"[1] node 1: WARN \xc3\n[2] node 1: WARN later\n").unwrap();
+        fs::write(dir.path().join(WARNINGS_FILE), b"[1] node 1: WARN \xc3\n[2] node 1: WARN later\n").unwrap();
         assert_eq!(last_warnings(dir.path()), ["[1] node 1: WARN \u{fffd}", "[2] node 1: WARN later"]);
     }
 }

@@ -397,6 +397,13 @@ impl Log {
             header.partition_leader_epoch = leader_epoch;
             offset = header.next_offset();
             if header.has_producer_id() {
+                // No rejection would start the search below, and an older batch would be written twice.
+                if request.origin == AppendOrigin::Client
+                    && self.producers.accepts_any_sequence(header.producer_id)
+                    && let Some(original) = self.last_batches().find_retried(&header)?
+                {
+                    return Ok(Checked::Duplicate(original));
+                }
                 let check = Check { origin: request.origin, txn: request.txn, partition: &self.label };
                 let checked = match self.producers.analyze(&mut stage.pending, &header, &batch.records, check) {
                     Err(rejection) if request.origin == AppendOrigin::Client => {
@@ -442,6 +449,7 @@ impl Log {
         self.durability.epochs_unwritten = true;
         self.durability.unsynced.replace_file(&self.files, super::files::LEADER_EPOCH_CHECKPOINT, text.as_bytes())?;
         self.durability.epochs_unwritten = false;
+        self.durability.epochs_start_unwritten = false;
         Ok(())
     }
 
@@ -451,7 +459,13 @@ impl Log {
         let text = with_checksum(&EpochCache::encode(&self.epochs));
         self.files.replace_synced(name, text.as_bytes()).map_err(|e| self.files.error(name, e))?;
         self.durability.epochs_unwritten = false;
+        self.durability.epochs_start_unwritten = false;
         Ok(())
+    }
+
+    /// Writes the epoch checkpoint if it begins below the log start offset.
+    pub(super) fn write_epochs_start(&mut self) -> Result<(), StorageError> {
+        if self.durability.epochs_start_unwritten { self.write_epochs_unless_disk_full() } else { Ok(()) }
     }
 
     /// Writes the epoch checkpoint while no data depends on it. On a full disk, the next flush or a clean shutdown

@@ -16,6 +16,7 @@ impl Log {
         if self.durability.epochs_unwritten && self.durability.recovery_point < self.log_end_offset {
             self.write_epochs()?;
         }
+        self.write_epochs_start()?;
         let segment = self.active_segment()?;
         segment.with_indexes(|indexes, files| indexes.seal(files, segment.base_offset))?;
         self.producers.set_map_end_offset(self.log_end_offset);

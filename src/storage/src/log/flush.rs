@@ -26,6 +26,9 @@ pub(super) struct Durability {
     pub unsynced: Unsynced,
     /// Whether the leader epoch checkpoint is out of date. The recovery point does not advance until it is written.
     pub epochs_unwritten: bool,
+    /// Whether the leader epoch checkpoint begins below the log start offset. Ottla and Kafka both drop that part when
+    /// they open the log. But epochs without segments look like a loss, so it is written before segments are deleted.
+    pub epochs_start_unwritten: bool,
     /// Whether the log file was truncated, and the disk may still hold the old tail.
     pub truncation_unsynced: bool,
     /// Set while unflushed segments have left the log, and the directory has not been synced since. A power cut could
@@ -43,6 +46,7 @@ impl Durability {
             last_flush_mono_ms: now.mono_ms,
             unsynced: Unsynced::default(),
             epochs_unwritten: false,
+            epochs_start_unwritten: false,
             truncation_unsynced: false,
             unsynced_deletion: None,
             first_generation,

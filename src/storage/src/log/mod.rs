@@ -3,7 +3,7 @@
 //! Reading order
 //! - Building blocks: [`config`], [`error`], `files` (names), [`epochs`], [`producers`], `txn_verification`, `index`,
 //!   `txn_index`, `open_files`, `sync_failure`, `reader`, `segment`, `tail` (the newest batches in memory),
-//!   [`snapshot`] (what readers see).
+//!   `arrivals` (when offsets were appended), [`snapshot`] (what readers see).
 //! - The owner's operations: this file, `topic_id`, [`append`], `roll`, `flush` and `unsynced`, `deletion` (the
 //!   evidence that every deletion needs), `truncation`, `retention`, `deleted_prefix`, `close`.
 //! - Three folders, each with its own reading order: `recovery` opens a log, `integrity` detects corruption and lost
@@ -29,6 +29,7 @@
 //! Deliberately absent: splitting of segments whose offsets overflow (KAFKA-6264; such a log is reported as corrupt).
 
 pub mod append;
+mod arrivals;
 pub mod cleaner;
 mod close;
 mod compaction_history;
@@ -80,7 +81,7 @@ pub use open_files::FileCache;
 pub use producers::{AppendOrigin, BatchMetadata, ProducerStateEntry};
 pub use recovery::load;
 pub use recovery::load_context::OpenParams;
-pub use snapshot::{FetchPlan, LogSnapshot, PlanPart, TimestampAndOffset};
+pub use snapshot::{AgeLookup, FetchPlan, LogSnapshot, PlanPart, TimestampAndOffset};
 pub use tail::TailCache;
 pub use tiering::{ClosedSegment, SegmentData};
 pub use txn_index::AbortedTxn;
@@ -102,9 +103,10 @@ use ottla_disk::{File, OpenMode};
 use producers::ProducerStateManager;
 use recovery::last_batches::LastBatches;
 use segment::Segment;
+use snapshot::UnreadState;
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use tail::Tail;
 
 /// The highest log end offset. No log gets there by appending. The margin above it lets a batch's length, an index
@@ -180,6 +182,7 @@ pub struct Log {
     producers: ProducerStateManager,
     tail: Arc<Tail>,
     cache: Arc<TailCache>,
+    unread: Arc<Mutex<UnreadState>>,
     snapshot: Option<Arc<LogSnapshot>>,
     effects: Vec<LogEffect>,
     /// Incremented by each truncation, so that the results of flushes and checks that began earlier can be ignored.
@@ -319,6 +322,7 @@ impl Log {
             segments: self.segments.clone(),
             active_size: self.active.size,
             tail: self.tail.clone(),
+            unread: self.unread.clone(),
             log_start_offset: self.log_start_offset,
             local_start_offset: self.local_start_offset(),
             log_end_offset: self.log_end_offset,

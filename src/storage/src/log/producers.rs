@@ -136,12 +136,20 @@ impl ProducerStateEntry {
         self.last_timestamp = batch.timestamp;
     }
 
-    fn find_duplicate(&self, header: &BatchHeader) -> Option<BatchMetadata> {
+    /// Whether the last batch was written to a deleted topic, so that the next may have any sequence.
+    fn is_inherited(&self, inherited_end: i64) -> bool {
+        (0..inherited_end).contains(&self.last_data_offset())
+    }
+
+    fn find_duplicate(&self, header: &BatchHeader, inherited_end: i64) -> Option<BatchMetadata> {
         if header.producer_epoch != self.producer_epoch {
             return None;
         }
         let last_seq = header.last_sequence();
-        self.batches.iter().find(|b| b.last_seq == last_seq && b.first_seq() == header.base_sequence).copied()
+        // Only its timestamp distinguishes the retry of an inherited batch from a new one that reuses its sequences.
+        let may_be_retried = |b: &&BatchMetadata| b.last_offset >= inherited_end || b.timestamp == header.max_timestamp;
+        let has_sequences = |b: &&BatchMetadata| b.last_seq == last_seq && b.first_seq() == header.base_sequence;
+        self.batches.iter().find(|b| has_sequences(b) && may_be_retried(b)).copied()
     }
 }
 
@@ -232,12 +240,20 @@ pub(crate) struct ProducerStateManager {
     /// position have been read; see `last_batches`.
     pub restored_end: Option<(i64, u64)>,
     expiration_ms: i64,
+    /// The batches below this offset were written to a deleted topic. Their producers may continue with any sequence,
+    /// because some clients start again for a new topic and others do not.
+    pub inherited_end: i64,
 }
 
 impl ProducerStateManager {
     /// Starts without producers. `snapshots` are the offsets of the snapshot files in the directory.
     pub(crate) fn new(snapshots: BTreeSet<i64>, expiration_ms: i64) -> ProducerStateManager {
         ProducerStateManager { snapshots, expiration_ms, ..ProducerStateManager::default() }
+    }
+
+    /// Whether this producer's next batch is accepted with any sequence; see [`Self::inherited_end`].
+    pub(crate) fn accepts_any_sequence(&self, producer_id: i64) -> bool {
+        self.inherited_end > 0 && self.get(producer_id).is_some_and(|entry| entry.is_inherited(self.inherited_end))
     }
 
     pub(crate) fn expiration_ms(&self) -> i64 {
@@ -349,7 +365,7 @@ impl ProducerStateManager {
         let committed = self.get(id);
         let original = work.find_accepted(id).or(committed);
         if check.origin == AppendOrigin::Client
-            && let Some(duplicate) = original.and_then(|e| e.find_duplicate(header))
+            && let Some(duplicate) = original.and_then(|e| e.find_duplicate(header, self.inherited_end))
         {
             return Ok(Checked::Duplicate(duplicate));
         }
@@ -372,7 +388,7 @@ impl ProducerStateManager {
             }
         } else {
             check_epoch(entry, header.producer_epoch, header.base_offset, check, 0)?;
-            if check.origin == AppendOrigin::Client {
+            if check.origin == AppendOrigin::Client && !entry.is_inherited(self.inherited_end) {
                 check_sequence(entry, original_epoch, header, check)?;
             }
             entry.add_batch(

@@ -10,10 +10,25 @@ use super::recovery::deleted_markers::end_transactions_below;
 use super::segment::{Indexes, Segment};
 use super::{Log, LogEffect, LogSnapshot};
 use ottla_base::clock::Now;
+use ottla_metadata::requests::undelete::Expired;
 use std::ops::Range;
 use std::sync::Arc;
 
 impl Log {
+    /// Returns how much of the log the next check of `retention.ms` would delete.
+    pub(crate) fn expired(&self, now: Now) -> Result<Expired, StorageError> {
+        let mut expired = Expired::Nothing;
+        let may_expire =
+            self.config.delete && self.config.retention_ms >= 0 && self.log_start_offset < self.log_end_offset;
+        for segment in self.segments.iter().filter(|segment| may_expire && segment.size() > 0) {
+            if !segment.is_older_than(self.config.retention_ms, now.wall_ms)? {
+                return Ok(expired);
+            }
+            expired = Expired::Oldest;
+        }
+        Ok(if expired == Expired::Oldest { Expired::All } else { expired })
+    }
+
     /// Raises the log start offset, for DeleteRecords or to follow a leader's. Returns false if it is at or above
     /// `offset` already.
     pub fn increment_log_start_offset(&mut self, offset: i64) -> Result<bool, LogError> {
@@ -42,8 +57,10 @@ impl Log {
         tracing::info!("[UnifiedLog partition={}] Incremented log start offset to {offset}", self.label);
         self.producers.on_log_start_incremented(offset);
         self.snapshot = None;
-        if Arc::make_mut(&mut self.epochs).truncate_from_start(offset) {
-            self.write_epochs_unless_disk_full()?;
+        self.durability.epochs_start_unwritten |= Arc::make_mut(&mut self.epochs).truncate_from_start(offset);
+        if self.config.tiering.is_some() {
+            // The epochs decide which remote segments belong to the log.
+            self.write_epochs_start()?;
         }
         self.check_after_change();
         Ok(true)
@@ -236,6 +253,7 @@ impl Log {
         if !is_copied {
             self.raise_start(new_start, &permit)?;
         }
+        self.write_epochs_start()?;
         self.forget_lost(0..new_start);
         // The log start offset does not exclude these unflushed segments. If a power cut brought them back, they would
         // be treated as intact.

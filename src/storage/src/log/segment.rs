@@ -36,7 +36,7 @@ use ottla_record::batch::BatchHeader;
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock};
 
 #[derive(Debug)]
 pub(crate) struct Segment {
@@ -46,6 +46,8 @@ pub(crate) struct Segment {
     modified_ms: AtomicI64,
     /// [`Now::ahead_ms`] of the last append.
     ahead_ms: AtomicI64,
+    /// See [`Segment::times_at_opening`].
+    times_at_opening: OnceLock<(i64, i64)>,
     log: Mutex<LogFile>,
     indexes: Mutex<Indexes>,
     checked: Mutex<Checked>,
@@ -85,6 +87,7 @@ impl Segment {
             size: AtomicU64::new(found.log_len),
             modified_ms: AtomicI64::new(found.modified_ms),
             ahead_ms: AtomicI64::new(0),
+            times_at_opening: OnceLock::new(),
             log: Mutex::new(LogFile { open: FileSlot::default(), hold: None, suffix: "", aside_name: None }),
             syncing: RwLock::default(),
             checked: Mutex::new(Checked::new(found.log_len)),

@@ -6,10 +6,13 @@
 
 mod list_offsets;
 mod plan;
+mod unread;
 
 pub use list_offsets::TimestampAndOffset;
 pub(crate) use list_offsets::first_record;
 pub use plan::{FetchPlan, PlanPart};
+pub use unread::AgeLookup;
+pub(super) use unread::UnreadState;
 
 use super::compaction_report::CompactionReport;
 use super::epochs::{EpochCache, OffsetAndEpoch};
@@ -26,7 +29,7 @@ use bytes::Bytes;
 use ottla_record::batch::BatchHeader;
 use smallvec::SmallVec;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 const HEADER_BYTES: u64 = ottla_record::batch::RECORD_BATCH_OVERHEAD as u64;
 /// The read size when searching for headers.
@@ -38,6 +41,7 @@ pub struct LogSnapshot {
     pub(crate) segments: Arc<Vec<Arc<Segment>>>,
     pub(crate) active_size: u64,
     pub(crate) tail: Arc<Tail>,
+    pub(super) unread: Arc<Mutex<UnreadState>>,
     /// First offset that may be read.
     pub log_start_offset: i64,
     /// First offset that may be read from the segments. Lower offsets are in remote storage.

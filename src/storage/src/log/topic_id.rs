@@ -15,6 +15,11 @@ const BEFORE_ID: &str = "version: 0\ntopic_id: ";
 const MATCHING_CHARS_MIN: usize = 8;
 
 impl Log {
+    /// Notes that the records below `offset` were written under another topic id, before the topic was undeleted.
+    pub fn set_inherited_end(&mut self, offset: i64) {
+        self.producers.inherited_end = offset;
+    }
+
     pub(super) fn load_topic_id(&mut self, wanted: Option<Uuid>, has_file: bool) -> Result<(), LogError> {
         if has_file {
             let path = self.files.path(PARTITION_METADATA);
@@ -79,6 +84,12 @@ impl Log {
         let same = found.iter().skip(BEFORE_ID.len()).zip(wanted.as_bytes()).filter(|(found, wanted)| found == wanted);
         Ok(same.count() >= MATCHING_CHARS_MIN)
     }
+}
+
+/// Replaces the topic id of a log that is not open, and syncs it.
+pub(crate) fn write_topic_id(storage: &dyn Storage, dir: &Path, id: Uuid) -> Result<(), StorageError> {
+    let (path, text) = (dir.join(PARTITION_METADATA), format!("{BEFORE_ID}{}", uuid_to_text(id)));
+    storage.write_atomically(&path, text.as_bytes()).map_err(|error| StorageError::new(path, error))
 }
 
 /// Returns the topic id in a partition's directory; `None` when there is none that can be read.

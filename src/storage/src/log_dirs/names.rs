@@ -1,9 +1,13 @@
 //! Names of partition directories: `topic-0`, and with a suffix while one is deleted, moved or stray.
 
+use ottla_base::ids::Uuid;
 use ottla_base::rng::Rng;
+use std::path::Path;
 use thiserror::Error;
 
 pub use ottla_base::dir_kind::DirKind;
+
+const KEPT_PREFIX: &str = "kept";
 
 /// A parsed directory name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -36,6 +40,21 @@ pub fn log_dir_name(topic: &str, partition: i32) -> String {
 /// name has at most 255 bytes; a future replica keeps the full topic name, as in Kafka.
 pub fn suffixed_dir_name(topic: &str, partition: i32, kind: DirKind, rng: &mut Rng) -> String {
     let unique = format!("{:016x}{:016x}", rng.next_u64(), rng.next_u64());
+    with_suffix(topic, partition, &unique, kind)
+}
+
+/// Returns the name of a log that is kept for `ottla undelete`. To Kafka it is one that is to be removed.
+pub(crate) fn kept_dir_name(topic: &str, partition: i32, topic_id: Uuid) -> String {
+    with_suffix(topic, partition, &format!("{KEPT_PREFIX}{:032x}", topic_id.as_u128()), DirKind::Delete)
+}
+
+/// Returns the deleted topic's id, if `dir` is the directory of a kept log.
+pub fn kept_topic_id(dir: &Path) -> Option<Uuid> {
+    let (_, unique) = dir.file_name()?.to_str()?.strip_suffix(DirKind::Delete.suffix())?.rsplit_once('.')?;
+    u128::from_str_radix(unique.strip_prefix(KEPT_PREFIX)?, 16).ok().map(Uuid::from_u128)
+}
+
+fn with_suffix(topic: &str, partition: i32, unique: &str, kind: DirKind) -> String {
     let tail = format!("-{partition}.{unique}{}", kind.suffix());
     let mut keep = topic.len();
     if kind != DirKind::Future {

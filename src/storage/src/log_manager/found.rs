@@ -4,7 +4,7 @@ use super::checkpoints::{Checkpoint, LogCheckpoints};
 use super::{ByDirectory, LogManager, Strays};
 use crate::log::{Log, LogConfig, LogError, OpenParams, StorageError};
 use crate::log_dirs::checkpoints::{self, CleanShutdown, Offsets};
-use crate::log_dirs::names::DirKind;
+use crate::log_dirs::names::{DirKind, kept_topic_id};
 use crate::log_dirs::{LogDirScan, LogToOpen};
 use ottla_base::clock::Now;
 use ottla_base::ids::Uuid;
@@ -178,6 +178,8 @@ pub struct Found {
     pub strays: Strays,
     /// Directories of deleted logs, still to be removed.
     pub deleted: Vec<PathBuf>,
+    /// The kept logs of deleted topics: topic id, partition, index of the log directory, and path.
+    pub kept: Vec<(Uuid, i32, usize, PathBuf)>,
     /// Directories whose checkpoints may still name deleted logs. These entries must be removed before logs of the same
     /// names are created.
     pub unforgotten: ByDirectory<StorageError>,
@@ -196,7 +198,10 @@ impl Found {
                         self.cleaned.remove(&name);
                     }
                 }
-                DirKind::Delete => self.deleted.push(log.path.clone()),
+                DirKind::Delete => match kept_topic_id(&log.path) {
+                    Some(topic_id) => self.kept.push((topic_id, log.name.partition, directory, log.path.clone())),
+                    None => self.deleted.push(log.path.clone()),
+                },
                 DirKind::Future => {
                     let future = FoundFuture { directory, path: log.path.clone(), clean };
                     self.futures.entry(name).or_default().push(future);

@@ -2,8 +2,8 @@
 //! deleted and closed.
 //!
 //! Reading order: [`checkpoints`] (a directory's offset checkpoints), this file, [`found`] (the logs found at startup,
-//! and how a log is opened), [`duplicates`], [`recreated`], `removed`, [`strays`], [`failed`], [`truncation`],
-//! [`stop`].
+//! and how a log is opened), [`duplicates`], [`recreated`], `removed`, [`kept`], [`strays`], [`failed`],
+//! [`truncation`], [`stop`].
 //!
 //! Owner: one task, one call at a time. Synchronous. The logs themselves have other owners, which truncate and close
 //! many in parallel. A directory's error is returned with its index, and does not stop the others.
@@ -17,6 +17,7 @@ pub mod checkpoints;
 pub mod duplicates;
 pub mod failed;
 pub(crate) mod found;
+pub mod kept;
 pub mod recreated;
 pub mod removed;
 pub(crate) mod stop;

@@ -19,6 +19,9 @@ use std::path::Path;
 #[derive(Debug, Default)]
 pub struct RemovedLogs {
     topics: BTreeSet<Uuid>,
+    /// The topics that have deletion notes, which also survive in snapshots.
+    noted: BTreeSet<Uuid>,
+    noted_names: BTreeSet<String>,
     /// The last removal of each replica.
     replicas: BTreeMap<(Uuid, i32), MovedReplica>,
 }
@@ -30,6 +33,10 @@ impl RemovedLogs {
             image.partition(it.topic_id, it.index).is_some_and(|partition| !partition.replicas.contains(&broker))
         };
         let mut removed = RemovedLogs::default();
+        for deletion in image.deletions() {
+            removed.noted.insert(deletion.id);
+            removed.noted_names.insert(deletion.name.clone());
+        }
         for removal in removals {
             match removal {
                 Removal::Topic(id) if image.topic_by_id(*id).is_none() => {
@@ -45,13 +52,19 @@ impl RemovedLogs {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.topics.is_empty() && self.replicas.is_empty()
+        self.topics.is_empty() && self.replicas.is_empty() && self.noted.is_empty()
+    }
+
+    /// Whether a log of this topic name can be among these. It spares a startup the reading of every log's topic id.
+    pub fn may_contain(&self, topic: &str) -> bool {
+        !self.topics.is_empty() || !self.replicas.is_empty() || self.noted_names.contains(topic)
     }
 
     /// Whether the log in `dir`, of the partition with this index, is to be deleted.
     pub fn contains(&self, storage: &dyn Storage, dir: &Path, index: i32) -> bool {
         let Some(topic_id) = read_topic_id(storage, dir) else { return false };
         self.topics.contains(&topic_id)
+            || self.noted.contains(&topic_id)
             || self.replicas.get(&(topic_id, index)).is_some_and(|moved| !seems_newer(storage, dir, moved))
     }
 }

@@ -3,7 +3,8 @@
 //! In reading order: `segment` (remote log metadata), `metadata_topic` (that topic's settings), `segments` (a
 //! partition's replayed metadata), `lineage` (which segments belong to a replica's log), `tasks` (copy and expiration),
 //! `confirmation` (before a local segment is deleted), `window` (batches in memory), `span` (byte ranges to download),
-//! `cache` (eviction and prefetch). `tests` simulates three replicas with a failing store.
+//! `cache` (eviction and prefetch), `handover` (to an undeleted topic). `tests` simulates three replicas with a failing
+//! store.
 //!
 //! Each decision is a function of a log's view and the replayed metadata, so a new leader has no state to learn. The
 //! broker's `remote/` carries the decisions out.
@@ -20,6 +21,7 @@ mod cache;
 #[cfg(test)]
 mod cache_tests;
 mod confirmation;
+mod handover;
 mod lineage;
 pub mod metadata_topic;
 mod segment;

@@ -27,6 +27,8 @@ pub struct RemoteSegments {
     pub(super) epoch_ends: OrdMap<i32, i64>,
     /// The offset below which finished segments were deleted, and none was copied since.
     pub(super) deleted_end: i64,
+    /// When the deletion of a finished segment with records last began, in milliseconds since the Unix epoch.
+    pub(super) last_deletion_ms: Option<i64>,
 }
 
 impl RemoteSegments {
@@ -41,6 +43,9 @@ impl RemoteSegments {
             (Event::Added(segment), None) if segment.state == State::CopyStarted => segment,
             (Event::Updated(update), Some(known)) if is_valid_transition(known.state, update.state) => {
                 let begins_deletion = (known.state, update.state) == (State::CopyFinished, State::DeleteStarted);
+                if begins_deletion && known.size > 0 {
+                    self.last_deletion_ms = self.last_deletion_ms.max(Some(update.event_timestamp));
+                }
                 if begins_deletion && known.offsets.end > self.deleted_end {
                     self.deleted_end = self.deleted_end.max(self.start_implied_by(&known));
                 }

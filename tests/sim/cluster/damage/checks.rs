@@ -120,7 +120,9 @@ impl World {
 
     /// Finds a replica that starts below a deletion that any replica of its partition remembers.
     pub(crate) fn what_is_undeleted(&self) -> Option<String> {
-        self.truth.partitions.iter().filter(|_| self.load == Load::Damage).find_map(|(key, committed)| {
+        let is_checked = matches!(self.load, Load::Damage | Load::Undelete);
+        // An unclean election may lose a deletion.
+        self.truth.partitions.iter().filter(|(_, it)| is_checked && it.history == 0).find_map(|(key, committed)| {
             let log_of = |id: &i32| Some((*id, self.machines[*id as usize - 1].replica(*key)?.partition.log()));
             let mut logs = committed.registration.replicas.iter().filter_map(log_of);
             let deleted_to = logs.clone().filter_map(|(_, log)| Some(log.deleted_prefix()?.end_offset)).max()?;

@@ -3,7 +3,7 @@
 use super::super::Run;
 use super::super::bugs::Bug;
 use super::super::machine::Process;
-use super::super::network::{Key, Message, Purpose, Reply};
+use super::super::network::{Ask, Key, Message, Purpose, Reply, Wish};
 use super::super::shards::{Coordinator, Kind};
 use super::super::world::{Task, World};
 use super::producers::TIMEOUT_MS;
@@ -16,7 +16,7 @@ use ottla_coordinator::transaction::api::{Call, MarkerCall, Operation, Transacti
 use ottla_coordinator::transaction::{
     LAST_EPOCH, Transaction, TransactionConfig, TransactionCoordinator, TransactionRecord,
 };
-use ottla_metadata::MetadataImage;
+use ottla_metadata::{MetadataImage, requests};
 use ottla_storage::log::Producer;
 use std::sync::Arc;
 
@@ -55,6 +55,11 @@ impl Kind for TransactionCoordinator {
         for call in calls {
             match call {
                 Call::WriteMarkers(call) => world.send_markers(id, &call),
+                Call::NoteOutcomes(name, outcomes) => {
+                    let request = requests::Request::NoteOutcomes(outcomes);
+                    let ask = Ask { wish: Wish::Outcomes(name), request, until: at + 1_000 };
+                    world.due(id, 0, 3, Task::Ask(Box::new(ask)));
+                }
                 Call::NewProducerId(waiting) => {
                     let ms = world.delay();
                     world.wait_for(id, Purpose::Transact(Box::new(Asker::ProducerId(waiting))), ms);
@@ -126,6 +131,12 @@ impl World {
     }
 
     pub(super) fn operate(&mut self, id: i32, asked: Asked, name: &str, mut operation: Operation) -> Run {
+        let image = &self.process(id)?.image;
+        if let Operation::AddPartitions { partitions, .. } = &operation
+            && partitions.iter().any(|(topic, _)| image.topic(topic).is_none())
+        {
+            return self.reject(id, &asked, KafkaError::UnknownTopicOrPartition);
+        }
         match (&mut operation, self.known(id, name).map(|known| known.state)) {
             (Operation::InitProducerId { .. }, Some(Prepare(result))) if self.bug == Some(Bug::InitAmidPrepare) => {
                 self.forge_state(id, name, Complete(result))?;
@@ -157,6 +168,13 @@ impl World {
         }
         let token = self.group.next_token();
         self.with_shard::<TransactionCoordinator>(id, |shard, now| shard.handle(token, news, now))
+    }
+
+    pub(crate) fn outcomes_noted(&mut self, id: i32, name: Arc<str>, is_stored: bool) -> Run {
+        if is_stored {
+            self.saw("outcome stored");
+        }
+        self.notify_coordinator(id, TransactionRequest::OutcomesNoted(name))
     }
 
     fn new_producer_id(&mut self) -> i64 {

@@ -1,18 +1,18 @@
 //! What the leader of a partition does for transactions: it asks the coordinator before their first batch
 //! (`shards::verification`), and appends batches, offsets and markers (`shards::markers`).
 
-use super::super::Run;
 use super::super::bugs::Bug;
 use super::super::clients::leader_of;
 use super::super::coordinators::{commit_request, fetch_request};
 use super::super::network::{Key, Reply};
 use super::super::replication::{Token, code_of};
 use super::super::world::World;
+use super::super::{Load, Run};
 use super::ledger::{Attempt, label};
 use super::{Asked, Asker, OFFSETS, Request, SOURCE, STATE};
 use crate::model::{Batch, Promise, key_of};
 use ottla_base::errors::KafkaError;
-use ottla_base::ids::ZERO_UUID;
+use ottla_base::ids::{Uuid, ZERO_UUID};
 use ottla_coordinator::entries::Marker;
 use ottla_coordinator::group::{GroupCoordinator, GroupRequest, GroupResponse};
 use ottla_coordinator::runtime::{RequestToken, TransactionResult};
@@ -101,9 +101,12 @@ impl World {
                 )
             }
             Request::CommitOffset(attempt) => {
+                let Some(topic_id) = self.source_id(id)? else {
+                    return self.reject(id, &asked, KafkaError::UnknownTopicOrPartition);
+                };
                 let Attempt { producer, copies, .. } = &self.txn.ledger.attempts[attempt];
                 let offset = copies.as_ref().map_or(0, |copies| copies.end);
-                let (context, request) = commit_request(SOURCE, ZERO_UUID, offset, Some(label(attempt, 0)));
+                let (context, request) = commit_request(SOURCE, topic_id, offset, Some(label(attempt, 0)));
                 self.submit::<GroupCoordinator>(
                     id,
                     asked,
@@ -115,8 +118,16 @@ impl World {
         }
     }
 
+    /// Returns the topic id for the copier's offsets, or `None` while its input is deleted and it has no assignment.
+    fn source_id(&mut self, id: i32) -> Run<Option<Uuid>> {
+        Ok(if self.load == Load::Undelete { self.process(id)?.image.topic_id(SOURCE) } else { Some(ZERO_UUID) })
+    }
+
     fn fetch_offset(&mut self, id: i32, asked: Asked) -> Run {
-        let request = fetch_request(SOURCE, ZERO_UUID);
+        let Some(topic_id) = self.source_id(id)? else {
+            return self.reject(id, &asked, KafkaError::UnknownTopicOrPartition);
+        };
+        let request = fetch_request(SOURCE, topic_id);
         if self.bug == Some(Bug::UnstableOffsetTold)
             && let Some(coordinator) = self.coordinator::<GroupCoordinator>(id)
         {

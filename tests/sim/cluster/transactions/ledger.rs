@@ -74,6 +74,8 @@ pub(super) struct Recorded {
 #[derive(Debug, Default)]
 pub(super) struct Written {
     end: i64,
+    /// No coordinator writes markers for the records below this offset, because they were written to a deleted topic.
+    inherited_end: i64,
     /// Key and attempt of each record, by offset.
     pub records: BTreeMap<i64, (Vec<u8>, Option<usize>)>,
     pub tombstones: BTreeSet<i64>,
@@ -130,7 +132,7 @@ impl Attempt {
 impl World {
     /// Adds a partition's newly committed batches to the ledger.
     pub(crate) fn keep_ledger(&mut self, key: Key) -> Run {
-        let Some(committed) = self.truth.partitions.get(&key) else { return Ok(()) };
+        let Some(committed) = self.truth.known(key) else { return Ok(()) };
         ensure!(!committed.has_lost, "{} has lost records", committed.topic);
         let Some(topic) = TOPICS.iter().find(|topic| topic.name == committed.topic) else { return Ok(()) };
         let ledger = &mut self.txn.ledger;
@@ -139,6 +141,13 @@ impl World {
         }
         std::mem::take(&mut ledger.seen).into_iter().for_each(|what| self.saw(what));
         Ok(())
+    }
+
+    /// Records up to which offset a topic's records were written before its deletion.
+    pub(crate) fn inherit_transactions(&mut self, topic: &str, end_offset: i64) {
+        if let Some(topic) = TOPICS.iter().find(|it| it.name == topic) {
+            self.txn.ledger.topics.entry(topic.name).or_default().inherited_end = end_offset;
+        }
     }
 }
 
@@ -151,7 +160,8 @@ impl Ledger {
             return self.enter_marker(topic, batch);
         }
         for (offset, key, value) in batch.key_values()? {
-            let label = value.as_deref().and_then(read_label);
+            // The group coordinator copies the label when it keeps or restores the offset of a deleted topic.
+            let label = value.as_deref().and_then(read_label).filter(|_| batch.is_transactional);
             if let Some((attempt, number)) = label {
                 self.enter_record(topic, offset, attempt, number)?;
             } else if topic == STATE {
@@ -172,8 +182,12 @@ impl Ledger {
         let recorded = self.ids.entry(attempt.name.into()).or_default();
         let state = recorded.last.as_ref().filter(|it| it.partitions.contains(&(topic.into(), 0))).map(|it| it.state);
         let is_its_own = recorded.began.is_some_and(|(producer, _)| producer == attempt.producer);
+        // A restored partition commits its leader's tail, possibly long after the transaction has ended.
+        let has_next = recorded.began.zip(attempt.end).is_some_and(|((_, began), (_, ended))| began > ended);
+        let is_late = offset < self.topics.entry(topic).or_default().inherited_end
+            && (attempt.decision.is_some() || state.is_none() || !is_its_own || has_next);
         ensure!(
-            state.is_some() && is_its_own,
+            state.is_some() && is_its_own || is_late,
             "{topic} takes a record at {offset} outside its transaction {n}: {recorded:?}"
         );
         let written = attempt.written.entry(topic).or_default();
@@ -185,6 +199,10 @@ impl Ledger {
         }
         self.topics.entry(topic).or_default().open.insert(offset, n);
         match (state, recorded.decided_offset) {
+            _ if is_late => {
+                attempt.decision.get_or_insert((Abort, -1));
+                Ok(())
+            }
             (Some(Prepare(result)), decided_offset) => self.decide(n, result, decided_offset),
             _ => Ok(()),
         }
@@ -207,7 +225,9 @@ impl Ledger {
 
     fn enter_state(&mut self, offset: i64, record: TransactionRecord) -> Run {
         let (name, after) = (&*record.transactional_id, record.value.map(|(transaction, _)| transaction));
-        let open = self.topics.values().flat_map(|written| written.open.values().copied());
+        let open = self.topics.values().flat_map(|it| it.open.iter().map(|(at, n)| (*at < it.inherited_end, *n)));
+        let open =
+            open.filter(|(is_inherited, n)| !is_inherited || self.attempts[*n].decision.is_none()).map(|it| it.1);
         let open: BTreeSet<usize> = open.filter(|n| self.attempts[*n].name == name).collect();
         let recorded = self.ids.entry(name.into()).or_default();
         recorded.offset = offset;

@@ -48,6 +48,8 @@ pub(super) const TOPICS: [Topic; 5] = [
     Topic { name: STATE, ..OFFSETS },
     OFFSETS,
 ];
+/// The topics that producers write to.
+pub(super) const OF_CLIENTS: [&str; 3] = [SOURCE, JOURNAL, TABLE];
 pub(super) const COMPACTED: [&str; 3] = [TABLE, STATE, OFFSETS.name];
 
 const COPIER: &str = "copier";
@@ -178,7 +180,7 @@ impl World {
     /// (`has_lost`).
     pub(super) fn run_transactions(&mut self) -> Run {
         let result = self.transact_and_heal();
-        if self.truth.partitions.values().any(|partition| partition.has_lost) {
+        if self.truth.has_lost() {
             self.saw("records lost uncleanly");
             return Ok(());
         }

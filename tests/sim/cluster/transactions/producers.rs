@@ -275,7 +275,7 @@ impl World {
             NetworkException | NotLeaderOrFollower | NotEnoughReplicas | KafkaStorageError | UnstableOffsetCommit => {
                 false
             }
-            NotCoordinator | CoordinatorNotAvailable | ConcurrentTransactions => false,
+            NotCoordinator | CoordinatorNotAvailable | ConcurrentTransactions | UnknownTopicOrPartition => false,
             _ => return Err(format!("{request:?} is answered with {}", error.name()).into()),
         };
         let gives_up = is_final || !self.is_calm && self.rng.one_in(6);

@@ -44,7 +44,7 @@ impl World {
             seen.1,
             seen.0
         );
-        let Some(committed) = truth.partitions.get_mut(&key) else { return Ok(()) };
+        let Some(committed) = truth.known_mut(key) else { return Ok(()) };
         ensure!(
             !view.is_leader
                 || !is_leaving
@@ -78,6 +78,7 @@ impl World {
             if view.is_leader { committed.commit(batch)? } else { committed.check(id, &batch)? }
         }
         replica.compared = mark;
+        truth.hand_down(key)?;
         if view.is_leader { self.check_eligible(id, key, view.leader_epoch, mark) } else { Ok(()) }
     }
 
@@ -146,7 +147,7 @@ impl World {
         let Some(process) = &mut machine.process else { return Ok(()) };
         let Some(replica) = process.replicas.get_mut(&key) else { return Ok(()) };
         let view = replica.partition.view();
-        let Some(committed) = truth.partitions.get_mut(&key) else { return Ok(()) };
+        let Some(committed) = truth.known_mut(key) else { return Ok(()) };
         if !view.is_leader || process.epoch < 0 {
             return Ok(());
         }
@@ -181,7 +182,7 @@ impl World {
 
     /// Checks an append that is acknowledged with acks=all.
     pub(crate) fn check_promise(&mut self, id: i32, key: Key, info: &AppendInfo, payload: u64) -> Run {
-        let Some(committed) = self.truth.partitions.get(&key) else { return Ok(()) };
+        let Some(committed) = self.truth.known(key) else { return Ok(()) };
         if self.history_of(id, key) != Some(committed.history) {
             return Ok(());
         }
@@ -275,7 +276,7 @@ impl World {
         {
             return Some(what);
         }
-        if self.has_extra_faults && !self.group.is_finished_after_faults() {
+        if self.has_group && !self.group.is_finished_after_faults() {
             return Some(format!("the group cannot commit: {:?}", self.group));
         }
         for (key, committed) in &self.truth.partitions {
@@ -287,7 +288,7 @@ impl World {
                 }
             }
         }
-        self.what_is_corrupt().or_else(|| self.what_is_undeleted())
+        self.what_is_corrupt().or_else(|| self.what_is_undeleted()).or_else(|| self.what_is_kept())
     }
 
     /// Checks that all replicas have the same batches, leader epochs and producer state.

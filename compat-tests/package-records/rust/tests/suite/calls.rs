@@ -59,6 +59,24 @@ fn use_the_topics_schema() {
     let records = broker.records("payments", RecordQuery::new()).unwrap();
     assert_eq!((records[0].value().unwrap(), records[0].value_bytes().unwrap()[0]), (payment, 0));
     fails(records[1].value(), "the value at offset 1 of payments-0 cannot be decoded: ");
+    assert_eq!([records[0].key_schema_id(), records[0].value_schema_id()], [None, Some(1)]);
+}
+
+#[test]
+fn do_not_decode_plain_json_in_a_topic_with_a_subject() {
+    let broker = seeded().start().unwrap();
+    broker.produce("payments", NewRecord::new().value(b"{}")).unwrap();
+    let record = &broker.records("payments", RecordQuery::new()).unwrap()[0];
+    fails(record.value(), "it has no schema id");
+    assert_eq!((record.value_bytes(), record.value_json(), record.value_schema_id()), (Some(&b"{}"[..]), None, None));
+}
+
+#[test]
+fn set_a_timestamp() {
+    let broker = Broker::start().unwrap();
+    let yesterday = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64 - 86_400_000;
+    broker.produce("events", NewRecord::new().timestamp(yesterday)).unwrap();
+    assert_eq!(broker.records("events", RecordQuery::new()).unwrap()[0].timestamp, yesterday);
 }
 
 #[test]

@@ -50,7 +50,7 @@ pub(crate) async fn fence_locally(node: &Node, id: &str) -> HttpResult<()> {
         error => rejected("the producer cannot be fenced", &ApiError::bare(error)),
     };
     node.transactions.shards.partition_for(id).ok_or(KafkaError::TransactionalIdNotFound).map_err(failed)?;
-    let timeout_ms = node.transactions.describe(id).await.map_err(failed)?.timeout_ms;
+    let timeout_ms = node.transactions.shards.reader().describe(id).await.map_err(failed)?.timeout_ms;
     let fence = || node.transactions.request(id, Operation::InitProducerId { timeout_ms, expected: None });
     retry(fence).await.map_err(failed)?;
     tracing::info!("Fenced the producer of {id:?}");

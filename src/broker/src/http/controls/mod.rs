@@ -151,7 +151,9 @@ impl TestControls {
             ("GET", "faults", None) => faults::list(nodes).await,
             ("DELETE", "faults", id) => faults::remove(nodes, id).await,
             ("GET", "requests", mark) => requests::list(&self.node, nodes, user, mark).await,
-            ("GET", "report", mark) => report::render(&self.node, nodes, user, mark, self.report_dir.clone()).await,
+            ("GET", "report", mark) => {
+                report::render(&self.node, nodes, user, &self.allowances, mark, self.report_dir.clone()).await
+            }
             ("GET", "chaos", None) => chaos::report(nodes, user, Period::SinceStartup).await,
             ("POST", "mark", None) => mark::set(nodes, body).await,
             ("POST", "start", None) => start::take(&self.node, user, body).await,

@@ -3,7 +3,7 @@
 use super::support::{rejected, retry};
 use crate::admin_client::ask;
 use crate::http::fields::invalid;
-use crate::http::new_record::{self, NewRecord};
+use crate::http::new_record::{self, NewRecord, Oversized};
 use crate::http::{Fields, HttpResult, Rejection, User};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::is_internal_topic;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 const PRODUCER_ID_MIN: u64 = 1 << 52;
 
 pub(super) async fn produce(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
-    let fields = Fields::parse(body, &[&new_record::FIELDS[..], &["create", "retry"]].concat())?;
+    let fields = Fields::parse(body, &[&new_record::FIELDS[..], &["timestamp", "create", "retry"]].concat())?;
     let name = fields.required_name("topic")?;
     user.authorize(Operation::Write, Resource::Topic(name))?;
     let retries = fields.flag("retry")?;
@@ -28,7 +28,7 @@ pub(super) async fn produce(node: &Arc<Node>, user: &User, body: Value) -> HttpR
     }
     // A leader that moves may have stored the record, so only an idempotent write can be repeated.
     let producer_id = retries.then(|| (PRODUCER_ID_MIN + node.rng.lock().below(PRODUCER_ID_MIN)) as i64);
-    let NewRecord { partition, leader, request } = NewRecord::of_producer(node, &fields, producer_id).await?;
+    let NewRecord { partition, leader, request } = NewRecord::of(node, &fields, producer_id, Oversized::AsItIs).await?;
     let offset = if retries {
         send_with_retries(node, name, partition, &request).await
     } else {

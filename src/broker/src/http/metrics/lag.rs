@@ -1,10 +1,13 @@
 //! The lag of the groups that this node coordinates, under the names of `kafka_exporter`.
 //!
-//! Each scrape requests the end offsets of partitions that other brokers lead, and the offsets of share groups. Late
-//! answers are left out and counted. Timeouts belong inside the requesting tasks: the scrape's own thread may outlive
+//! Each scrape asks the partitions' leaders for their end offsets and the ages of unread records, and the share
+//! coordinators for the offsets of share groups. Late responses are left out and counted.
+//!
+//! Timeouts belong inside the requesting tasks: the scrape's own thread may outlive
 //! the runtime, and a timer would panic then.
 
 use super::page::{Gauge, Page};
+use crate::admin_client::ages;
 use crate::admin_client::offsets::Partition;
 use ottla_coordinator::group::meters::Progress;
 use ottla_coordinator::share_state::SharePartitionKey;
@@ -38,9 +41,10 @@ pub(super) fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
     let Ok(groups) = node.groups.progress() else { return Ok(()) };
     let image = node.metadata.image_full();
     let (mut positions, shared, mut unknown) = select(groups, &image, TEXT_BYTES_MAX);
-    let ends = Handle::current().block_on(async {
+    let (ends, ages) = Handle::current().block_on(async {
         unknown += add_share_groups(&mut positions, shared, node).await;
-        ends(&positions, node, &image).await
+        let offsets = positions.iter().map(|it| (&*it.partition.0, it.partition.1, it.offset)).collect();
+        tokio::join!(ends(&positions, node, &image), ages::at(node, offsets))
     });
     let labels = |Position { group, partition: (topic, index), .. }: &Position| {
         vec![("consumergroup", group.to_string()), ("partition", index.to_string()), ("topic", topic.to_string())]
@@ -61,7 +65,15 @@ pub(super) fn write(page: &mut Page<'_>, node: &Arc<Node>) -> fmt::Result {
         Gauge,
         &mut lags,
     )?;
-    unknown += positions.iter().filter(|it| lag(it).is_none()).count();
+    let age_ms = |it: &Position| if lag(it) == Some(0) { Some(0) } else { ages.ms(&it.partition, it.offset) };
+    let mut seconds = positions.iter().filter_map(|it| Some((labels(it), age_ms(it)? as f64 / 1000.0)));
+    page.family(
+        "ottla_consumergroup_lag_seconds",
+        "How long the oldest record that a group has yet to read has been in a partition, or 0 if there is none.",
+        Gauge,
+        &mut seconds,
+    )?;
+    unknown += positions.iter().filter(|it| lag(it).and(age_ms(it)).is_none()).count();
     page.gauge(
         "ottla_consumergroup_lag_unknown_partitions",
         "Partitions of groups whose lag is missing, because a broker did not respond or a limit was reached.",

@@ -100,7 +100,7 @@ impl Service for NodeService {
     }
 
     async fn respond(&self, user: User, call: Call) -> Reply {
-        respond_to_user(&self.node, &user, &call).await
+        respond_to_user(&self.node, &user, "", &call).await
     }
 
     fn note(&self, call: &Call, reply: &Reply) {
@@ -124,10 +124,10 @@ impl NodeService {
     }
 }
 
-/// Handles a request if the user is authorized for it.
-pub(super) async fn respond_to_user(node: &Arc<Node>, user: &User, call: &Call) -> Reply {
+/// Handles a request if the user is authorized for it. `client_id` is for the audit log.
+pub(super) async fn respond_to_user(node: &Arc<Node>, user: &User, client_id: &str, call: &Call) -> Reply {
     match authorize(node, user, call).await {
-        Ok(()) => calls::respond(node, call, None).await,
+        Ok(()) => calls::respond_for(Some(user.caller().requester(client_id)), node, call, None).await,
         Err(rejection) => rejection,
     }
 }

@@ -34,6 +34,7 @@ pub(crate) fn describe_node(node: &Node, user: &User) -> Value {
         "user": user.name(),
         "controls": node.testing.controls.is_some() && user.may(Operation::Alter, Resource::Cluster),
         "writes": node.testing.ui_writes,
+        "may_create_topics": user.may_create_some_topic(),
         "schemas": node.schemas.is_in_use(),
         "now_ms": now.wall_ms,
         "ahead_ms": now.ahead_ms,

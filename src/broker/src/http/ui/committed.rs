@@ -10,6 +10,7 @@ use super::content::Content;
 use super::exact::{Exact, Selector, Skipped};
 use super::records;
 use super::scan::{Cursor, Direction, Scan};
+use crate::http::serializer::Subjects;
 use crate::http::{HttpResult, Rejection};
 use bytes::Bytes;
 use ottla_base::work_memory::Denied;
@@ -48,12 +49,13 @@ impl<'a> Committed<'a> {
         topic: &TopicImage,
         ranges: &BTreeMap<i32, Range<i64>>,
         selector: &Arc<Selector>,
+        subjects: Subjects,
     ) -> HttpResult<Committed<'a>> {
         // A control runs to its end, even if its caller has gone.
         let (caller, _waiting) = oneshot::channel();
         let mut lease = allowances.lease(caller);
         let allowance = lease.take(Need::Complete).await?;
-        let exact = Some(Exact { selector: Arc::clone(selector), skipped: Skipped::default() });
+        let exact = Some(Exact { selector: Arc::clone(selector), subjects, skipped: Skipped::default() });
         let content = Content { exact, ..records::content(node, topic, Need::Complete, allowance) };
         let cursors = ranges.iter().map(|(index, it)| (*index, Cursor::new(it.start, it.start, it.end, it.end)));
         let mut scan = Scan::new(cursors.collect(), Direction::Newer, content, RECORDS_MAX + 1, allowance);

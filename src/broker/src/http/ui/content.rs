@@ -1,12 +1,13 @@
 //! Decides whether a query selects a record, and writes the record for the UI. Both see the same decoded text.
 
 use super::batches::{Readable, Stored};
-use super::decoder::{DecodeError, Decoded, Decoder, Part, number};
+use super::decoder::{DecodeError, Decoded, Decoder, Part, is_short_protobuf, number};
 use super::exact::{self, Exact};
 use super::filter::{Filter, Source, Texts, has_escaped};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ottla_base::work_memory::{Denied, Reservation};
+use ottla_registry::parsed::Parsed;
 use ottla_registry::{DecodedText, Extent};
 use regex::bytes::Regex;
 use serde_json::{Value, json};
@@ -68,8 +69,8 @@ impl Content {
         let Stored { batch, record, .. } = stored;
         let Truncation { field: extent, headers_max } = self.truncation;
         let bytes_max = extent.bytes_max();
-        if self.exact.is_some() {
-            return exact::show(&mut self.decoder, stored, bytes_max);
+        if let Some(exact) = &self.exact {
+            return exact::show(&mut self.decoder, &exact.subjects, stored, bytes_max);
         }
         let mut weight = 0;
         let [key, value] = [Part::Key, Part::Value].map(|part| {
@@ -86,7 +87,9 @@ impl Content {
                     }
                     _ => false,
                 };
-            let mut shown = field(bytes, b"", decoded, bytes_max, &mut weight);
+            // A key is far more often a number than a message.
+            let number = number(bytes, b"").filter(|_| matches!(part, Part::Key) || !is_short_protobuf(bytes));
+            let mut shown = field(bytes, number, decoded, bytes_max, &mut weight);
             if is_limited {
                 shown["too_large_to_decode"] = true.into();
             }
@@ -102,10 +105,15 @@ impl Content {
             if weight > weight_max {
                 break;
             }
-            let shown = String::from_utf8_lossy(&name[..name.len().min(bytes_max)]);
+            let kept = &name[..name.len().min(bytes_max)];
+            let shown = String::from_utf8_lossy(kept);
             weight += FIELD_OVERHEAD_BYTES + shown.len();
             let mut header = json!({ "name": shown });
-            header["value"] = value.map(|bytes| field(bytes, name, None, bytes_max, &mut weight)).into();
+            if str::from_utf8(name).is_err() {
+                weight += kept.len();
+                header["name_base64"] = STANDARD.encode(kept).into();
+            }
+            header["value"] = value.map(|bytes| field(bytes, number(bytes, name), None, bytes_max, &mut weight)).into();
             headers.push(header);
         }
         let mut shown = json!({
@@ -121,11 +129,24 @@ impl Content {
     }
 }
 
-fn field(bytes: &[u8], header: &[u8], decoded: Option<Decoded>, bytes_max: usize, weight: &mut usize) -> Value {
+fn field(
+    bytes: &[u8],
+    number: Option<(&str, String)>,
+    decoded: Option<Decoded>,
+    bytes_max: usize,
+    weight: &mut usize,
+) -> Value {
     let kept = &bytes[..bytes.len().min(bytes_max)];
     *weight += FIELD_OVERHEAD_BYTES + kept.len();
     let mut shown = json!({ "size": bytes.len(), "base64": STANDARD.encode(kept) });
-    if let Some(Decoded { id, context, text }) = decoded {
+    if let Some(Decoded { id, context, text, later_message }) = decoded {
+        if let Some(name) = later_message {
+            *weight += name.len();
+            shown["later_message"] = name.into();
+        }
+        if let Ok(DecodedText { inexact: Some(why), .. }) = &text {
+            shown["inexact"] = why.to_string().into();
+        }
         let (name, text) = match &text {
             Ok(DecodedText { text, .. }) => ("decoded", text[..text.floor_char_boundary(bytes_max)].to_owned()),
             Err(why) => ("decode_error", why.to_string()),
@@ -138,7 +159,7 @@ fn field(bytes: &[u8], header: &[u8], decoded: Option<Decoded>, bytes_max: usize
         if let Some(context) = context {
             shown["schema_context"] = context;
         }
-    } else if let Some((kind, digits)) = number(bytes, header) {
+    } else if let Some((kind, digits)) = number {
         // The digits are sent as a string, because JavaScript would round a long.
         shown["number"] = json!({ "type": kind, "digits": digits });
     }
@@ -148,7 +169,7 @@ fn field(bytes: &[u8], header: &[u8], decoded: Option<Decoded>, bytes_max: usize
 /// `held` receives the reservations of decoded texts.
 fn texts<'a>(decoder: &mut Decoder, stored: &Stored<'a>, source: &Source, held: &mut Vec<DecodedText>) -> Texts<'a> {
     let record = &stored.record;
-    let mut of_part = |part: Part| match decoder.spellings(record, part) {
+    let mut of_part = |part: Part| match decoder.spellings(record, part, Parsed::decode_for_filters) {
         Some(mut decoded) => {
             let texts = decoded.iter_mut().map(|it| Some(Cow::Owned(std::mem::take(&mut it.text)))).collect();
             held.append(&mut decoded);

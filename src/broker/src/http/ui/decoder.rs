@@ -43,6 +43,8 @@ pub(super) struct Decoded {
     pub context: Option<Value>,
     /// The data as JSON.
     pub text: Result<DecodedText, DecodeError>,
+    /// The name of its Protobuf message, unless that is the schema's first.
+    pub later_message: Option<String>,
 }
 
 /// Why bytes that carry a known schema id cannot be decoded.
@@ -172,19 +174,27 @@ impl Decoder {
 
     /// Decodes a key or value with its schema. Returns `None` if neither its prefix nor a header has a known schema id.
     pub(super) fn decode(&mut self, record: &RecordView<'_>, part: Part, extent: Extent) -> Option<Decoded> {
-        let (id, context, text) =
-            self.with_schema(record, part, |parsed, payload| parsed.decode_to(payload, extent))?;
+        let (id, context, result) = self.with_schema(record, part, |parsed, payload| {
+            let message = if let Parsed::Protobuf(schema) = parsed { schema.later_message_of(payload) } else { None };
+            Ok((parsed.decode_to(payload, extent)?, message.map(str::to_owned)))
+        })?;
+        let (text, later_message) = result.map_or_else(|why| (Err(why), None), |(text, name)| (Ok(text), name));
         // Treat eight undecodable bytes as a long. Every long below 2^56 starts with a zero byte, as the wire format
         // does.
         let is_long = text.is_err() && part.of(record)?.len() == 8 && framing(record, part)?.prefix_bytes > 0;
-        (!is_long).then_some(Decoded { id, context, text })
+        (!is_long).then_some(Decoded { id, context, text, later_message })
     }
 
-    /// Returns the JSON once for each spelling of its field names. Protobuf has two: `orderId` and `order_id`.
-    pub(super) fn spellings(&mut self, record: &RecordView<'_>, part: Part) -> Option<Vec<DecodedText>> {
+    /// Returns the JSON as it is shown, and in the `other` spelling if that differs.
+    pub(super) fn spellings(
+        &mut self,
+        record: &RecordView<'_>,
+        part: Part,
+        other: fn(&Parsed, &[u8]) -> Option<DecodedText>,
+    ) -> Option<Vec<DecodedText>> {
         let (.., texts) = self.with_schema(record, part, |parsed, payload| {
             let first = parsed.decode_to(payload, Extent::ALL)?;
-            let second = parsed.decode_to_field_names(payload).filter(|second| second.text != first.text);
+            let second = other(parsed, payload).filter(|second| second.text != first.text);
             Ok(std::iter::once(first).chain(second).collect())
         })?;
         texts.ok()
@@ -315,6 +325,25 @@ pub(super) fn number(bytes: &[u8], header: &[u8]) -> Option<(&'static str, Strin
     }
 }
 
+/// Whether the bytes of a [`number`] are more likely a Protobuf message: ascending fields that begin with 1 or 2.
+/// Numbers with such a first byte are rare, whereas field 3 begins like a time in nanoseconds.
+pub(super) fn is_short_protobuf(mut bytes: &[u8]) -> bool {
+    let mut allowed = 1..=2;
+    while let [tag, rest @ ..] = bytes {
+        let length = match tag & 7 {
+            0 => rest.iter().position(|byte| *byte < 0x80).map(|last| last + 1),
+            2 => rest.first().map(|length| 1 + usize::from(*length)),
+            5 => Some(4),
+            _ => None,
+        };
+        let Some(after) = length.and_then(|length| rest.get(length..)).filter(|_| allowed.contains(&(tag >> 3))) else {
+            return false;
+        };
+        (bytes, allowed) = (after, (tag >> 3)..=15);
+    }
+    true
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -371,6 +400,17 @@ mod tests {
             let body = [vec![0, 0, 0, 1, 12, 0, 0, 0, 0, 1, b'7', 4], header(&[0, 0, 0, 0, 2]), header(last)].concat();
             let record = RecordView::parse_body(&body, body.len() + 1).unwrap();
             assert_eq!(framing(&record, Part::Value).unwrap().id, SchemaId::Number(id));
+        }
+    }
+
+    #[test]
+    fn a_short_protobuf_message_is_distinguished_from_a_number() {
+        for message in [&b"\x08\x01\x10\x07"[..], b"\x0a\x02o1", b"\x0a\x03abc\x10\xac\x02"] {
+            assert!(is_short_protobuf(message), "{message:?}");
+        }
+        let nanos = 0x1801_2001_2801_3001_i64.to_be_bytes();
+        for number in [&7_i32.to_be_bytes()[..], &0x0801_0000_i32.to_be_bytes(), &nanos, &2.5_f64.to_be_bytes()] {
+            assert!(!is_short_protobuf(number), "{number:?}");
         }
     }
 

@@ -2,10 +2,13 @@
 
 use super::batches::{Readable, Stored};
 use super::decoder::{Decoded, Decoder, Part};
+use crate::http::serializer::Subjects;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ottla_base::json::values_in;
 use ottla_base::work_memory::{Denied, Reservation};
+use ottla_record::batch::RecordView;
+use ottla_registry::parsed::Parsed;
 use ottla_registry::{Extent, canonical_json};
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -20,7 +23,7 @@ const NOTED_KEY_CHARS_MAX: usize = 100;
 #[derive(Clone, Debug)]
 pub(crate) struct Selector {
     pub key: Option<Key>,
-    pub headers: Vec<(String, Option<Vec<u8>>)>,
+    pub headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
 /// A key matches if it has the bytes of `given` or `encoded`, or if its JSON is in `jsons`.
@@ -45,6 +48,7 @@ pub(crate) struct Skipped {
 #[derive(Debug)]
 pub(super) struct Exact {
     pub selector: Arc<Selector>,
+    pub subjects: Subjects,
     pub skipped: Skipped,
 }
 
@@ -57,8 +61,8 @@ impl Exact {
             self.skipped.aborted += 1;
             return Ok(false);
         }
-        let has_header = |(name, value): &(String, Option<Vec<u8>>)| {
-            stored.record.headers().any(|header| header == (name.as_bytes(), value.as_deref()))
+        let has_header = |(name, value): &(Vec<u8>, Option<Vec<u8>>)| {
+            stored.record.headers().any(|header| header == (name.as_slice(), value.as_deref()))
         };
         let is_selected = self.has_key(decoder, stored)? && self.selector.headers.iter().all(has_header);
         self.skipped.unmatched += usize::from(!is_selected);
@@ -74,13 +78,17 @@ impl Exact {
         if bytes == wanted.given || Some(bytes) == wanted.encoded.as_deref() {
             return Ok(true);
         }
-        let decoded = decoder.decode(&stored.record, Part::Key, Extent::ALL).and_then(|it| it.text.ok());
+        // A wanted key that names no branch or message selects any.
+        let decoded = decoder.spellings(&stored.record, Part::Key, Parsed::decode_unnamed).unwrap_or_default();
         // A record that could not be examined must not pass for one that does not match.
         decoder.denied.take().map_or(Ok(()), Err)?;
-        let json = decoded.as_ref().map(|it| it.text.as_str()).or_else(|| document(bytes));
-        // A text with more values than a wanted key can have is not parsed, which bounds the memory.
-        let values = json.map_or(0, |json| values_in(json.as_bytes()));
-        if let Some(json) = json.filter(|_| wanted.jsons.iter().any(|it| values <= values_in(it.as_bytes()))) {
+        let json = decoded.first().map(|it| it.text.as_str()).or_else(|| document(bytes));
+        for json in json.into_iter().chain(decoded.get(1).map(|it| it.text.as_str())) {
+            // A text with more values than a wanted key can have is not parsed, which bounds the memory.
+            let values = values_in(json.as_bytes());
+            if wanted.jsons.iter().all(|it| values > values_in(it.as_bytes())) {
+                continue;
+            }
             let _memory = Reservation::new(3 * json.len() + values * OVERHEAD_BYTES)?;
             if canonical_json(json).is_some_and(|json| wanted.jsons.contains(&json)) {
                 return Ok(true);
@@ -97,14 +105,25 @@ impl Exact {
 /// Returns `[size, text]`, and its approximate memory use. The size is that of the record's bytes and decoded JSON. The
 /// text is the record as JSON, which takes far less memory than a tree of values. It is `null` if building it would
 /// take more than `bytes_max`.
-pub(super) fn show(decoder: &mut Decoder, stored: &Stored<'_>, bytes_max: usize) -> Readable<(Value, usize)> {
+pub(super) fn show(
+    decoder: &mut Decoder,
+    subjects: &Subjects,
+    stored: &Stored<'_>,
+    bytes_max: usize,
+) -> Readable<(Value, usize)> {
     let record = &stored.record;
     let mut size = record.size_in_bytes;
     if size + OVERHEAD_BYTES * (3 + 2 * record.headers().count()) > bytes_max {
         return Ok((json!([size, null]), 0));
     }
     let [key, value] = [Part::Key, Part::Value].map(|part| {
-        let field = field(part.of(record)?, decoder.decode(record, part, Extent::Complete(bytes_max)));
+        let bytes = part.of(record)?;
+        let field = match (decoder.decode(record, part, Extent::Complete(bytes_max)), subjects.get(&part)) {
+            (None, Some(subject)) => {
+                json!({ "base64": STANDARD.encode(bytes), "decode_error": without_schema(record, part, subject) })
+            }
+            (decoded, _) => field(bytes, decoded),
+        };
         size += field["json"].as_str().map_or(0, str::len);
         Some(field)
     });
@@ -127,6 +146,16 @@ pub(super) fn show(decoder: &mut Decoder, stored: &Stored<'_>, bytes_max: usize)
     Ok((Value::Array(vec![size.into(), text.into()]), weight))
 }
 
+/// Explains why the topic's consumers could not deserialize a key or value. As plain JSON or text it would equal the
+/// decoded form, and a service that forgot its serializer would pass its tests.
+fn without_schema(record: &RecordView<'_>, part: Part, subject: &str) -> String {
+    let problem = match part.framing(record) {
+        Some(framing) => format!("it names schema {}, which is not registered or does not match it", framing.id),
+        None => format!("it has no schema id, although the subject {subject:?} exists"),
+    };
+    format!("{problem}. Write it with a serializer that uses this schema registry, or read it as text or bytes")
+}
+
 /// The JSON travels as a string, so that a client's parser of the response cannot round its numbers.
 fn field(bytes: &[u8], decoded: Option<Decoded>) -> Value {
     let mut shown = json!({ "base64": STANDARD.encode(bytes) });
@@ -137,7 +166,12 @@ fn field(bytes: &[u8], decoded: Option<Decoded>) -> Value {
         return shown;
     };
     match text {
-        Ok(decoded) => shown["json"] = decoded.text.into(),
+        Ok(decoded) => {
+            if let Some(why) = decoded.inexact {
+                shown["inexact"] = why.to_string().into();
+            }
+            shown["json"] = decoded.text.into();
+        }
         Err(why) => shown["decode_error"] = why.to_string().into(),
     }
     if !id.is_null() {

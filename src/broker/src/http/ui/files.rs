@@ -15,7 +15,8 @@ const FILES: &[(&str, &str)] = embed! {
     "export.js" "lag.js" "table.js"
     "changes.js" "compare.js" "manage.js" "offsets.js" "pretty.js" "register.js" "settings.js" "welcome.js"
     "acls.js" "blockers.js" "clients.js" "conditions.js" "configuration.js" "diagnoses.js" "disks.js" "health.js"
-    "activity.js" "clipboard.js" "dismissed.js" "missing.js" "protobuf.js" "rebalances.js"
+    "activity.js" "clipboard.js" "deleted.js" "dismissed.js" "missing.js" "protobuf.js" "rebalances.js"
+    "editor.js" "headers.js" "lines.js"
 };
 
 pub(crate) fn file(path: &str) -> Option<Response> {

@@ -52,7 +52,7 @@ async fn describable(node: &Arc<Node>, user: &User) -> (Vec<Group>, Missing) {
 fn row(group: &Group, sum: Sum, members: Option<usize>) -> Value {
     json!({
         "name": group.name, "type": group.kind, "state": group.state, "members": members,
-        "lag": sum.known, "partial": sum.is_partial,
+        "lag": sum.known, "partial": sum.is_partial, "age_ms": sum.age_ms,
     })
 }
 
@@ -60,14 +60,14 @@ pub(super) async fn list(node: &Arc<Node>, user: &User, body: Value) -> HttpResu
     let rows = Rows::parse(&Fields::parse(body, &Rows::FIELDS)?)?;
     let (mut all, missing) = describable(node, user).await;
     all.retain(|group| rows.matches(&group.name));
-    let group_lags = lag::of_groups(node, rows.needed(&all)).await;
+    let group_lags = lag::with_ages(node, rows.needed(&all)).await;
     let described = rows.needed(&all).iter().map(|group| {
         let group_lag = group_lags.get(&group.name);
         let members = group_lag.and_then(|it| visible_members(user, &it.members));
         let sum = if group_lag.is_some() {
             lag::sum(visible_lags(user, group_lag))
         } else {
-            Sum { known: None, is_partial: true }
+            Sum { is_partial: true, ..Sum::default() }
         };
         row(group, sum, members.map(<[Member]>::len))
     });
@@ -79,7 +79,7 @@ pub(super) async fn list(node: &Arc<Node>, user: &User, body: Value) -> HttpResu
 pub(super) async fn of_topic(node: &Arc<Node>, user: &User, body: Value) -> HttpResult {
     let topic = topics::find(node, user, &Fields::parse(body, &["topic"])?, Operation::Describe)?;
     let (all, missing) = describable(node, user).await;
-    let group_lags = lag::of_groups(node, &all).await;
+    let group_lags = lag::with_ages(node, &all).await;
     let shown = all.iter().filter_map(|group| {
         let group_lag = group_lags.get(&group.name)?;
         let lags: Vec<_> = visible_lags(user, Some(group_lag)).filter(|it| it.partition.0 == topic.name).collect();
@@ -94,7 +94,7 @@ pub(super) async fn of_topic(node: &Arc<Node>, user: &User, body: Value) -> Http
 
 pub(super) async fn describe(node: &Arc<Node>, user: &User, body: Value, history: &Mutex<History>) -> HttpResult {
     let group = find(node, user, &Fields::parse(body, &["group"])?).await?;
-    let group_lags = lag::of_groups(node, std::slice::from_ref(&group)).await;
+    let group_lags = lag::with_ages(node, std::slice::from_ref(&group)).await;
     let group_lag = group_lags.get(&group.name).ok_or_else(|| unavailable(KafkaError::CoordinatorNotAvailable))?;
     let lags: Vec<_> = visible_lags(user, Some(group_lag)).collect();
     let members = visible_members(user, &group_lag.members).ok_or_else(hidden)?;
@@ -106,7 +106,7 @@ pub(super) async fn describe(node: &Arc<Node>, user: &User, body: Value, history
     let offsets = lags.iter().map(|it| {
         json!({
             "topic": &*it.partition.0, "partition": it.partition.1, "committed": it.committed, "start": it.start,
-            "end": it.end, "lag": it.lag, "member": it.member,
+            "end": it.end, "lag": it.lag, "age_ms": it.age_ms, "member": it.member,
         })
     });
     let sum = lag::sum(lags.iter().copied());
@@ -114,7 +114,7 @@ pub(super) async fn describe(node: &Arc<Node>, user: &User, body: Value, history
     Ok(json!({
         "name": group.name, "type": group.kind, "state": group.state, "members": Vec::from_iter(members),
         "offsets": Vec::from_iter(offsets), "lag": sum.known, "partial": sum.is_partial, "blockers": blockers,
-        "history": history.of_group(&group.name, |topic| may_describe(user, topic)),
+        "age_ms": sum.age_ms, "history": history.of_group(&group.name, |topic| may_describe(user, topic)),
         "history_truncated": lags.iter().any(|it| history.omits(&group.name, &it.partition.0)),
     }))
 }

@@ -1,6 +1,7 @@
 //! The lag of groups, in each partition that has a committed offset or is assigned to a member.
 
 use super::members::{self, Members};
+use crate::admin_client::ages;
 use crate::admin_client::offsets::{self, Group, OffsetSpec, Partition};
 use ottla_server::node::Node;
 use std::collections::BTreeMap;
@@ -15,6 +16,8 @@ pub(super) struct Lag {
     pub end: Option<i64>,
     /// The lag, if known. Without a committed offset, the member may have started at either end of the partition.
     pub lag: Option<i64>,
+    /// The age of the oldest unread record, which is 0 if there is none. Only [`with_ages`] looks it up.
+    pub age_ms: Option<i64>,
     /// The index of the member that reads the partition.
     pub member: Option<usize>,
 }
@@ -31,13 +34,32 @@ pub(crate) struct GroupLag {
 pub(super) struct Sum {
     pub known: Option<i64>,
     pub is_partial: bool,
+    /// The largest of the ages that are known.
+    pub age_ms: Option<i64>,
 }
 
 pub(super) fn sum<'a>(lags: impl IntoIterator<Item = &'a Lag>) -> Sum {
     lags.into_iter().fold(Sum::default(), |sum, it| match it.lag {
-        Some(lag) => Sum { known: Some(sum.known.unwrap_or(0).saturating_add(lag)), ..sum },
+        Some(lag) => {
+            Sum { known: Some(sum.known.unwrap_or(0).saturating_add(lag)), age_ms: sum.age_ms.max(it.age_ms), ..sum }
+        }
         None => Sum { is_partial: true, ..sum },
     })
+}
+
+/// As [`of_groups`], with the ages of the oldest unread records.
+pub(super) async fn with_ages(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<String, GroupLag> {
+    let mut found = of_groups(node, groups).await;
+    let mut behind = Vec::new();
+    for it in found.values().flat_map(|it| &it.lags).filter(|it| it.lag > Some(0)) {
+        behind.extend(it.committed.map(|offset| (&*it.partition.0, it.partition.1, offset)));
+    }
+    let ages = ages::at(node, behind).await;
+    for it in found.values_mut().flat_map(|it| &mut it.lags) {
+        let age_ms = it.committed.and_then(|offset| ages.ms(&it.partition, offset));
+        it.age_ms = if it.lag == Some(0) { Some(0) } else { age_ms };
+    }
+    found
 }
 
 /// Returns the present lags by group name. A group whose coordinator does not respond is left out.

@@ -20,6 +20,7 @@ mod committed;
 mod condition;
 mod content;
 mod decoder;
+mod deleted;
 mod disks;
 mod exact;
 mod fan_out;
@@ -109,6 +110,7 @@ impl Ui {
             "requests" => cluster::requests(node, user, body),
             "topics" => topics::list(node, user, body).await,
             "topic" => topics::describe(node, user, body).await,
+            "deleted" => deleted::list(node, user, body).await,
             "consumers" => groups::of_topic(node, user, body).await,
             "records" => records::list(node, user, body, lease).await,
             "record" => records::one(node, user, body, lease).await,

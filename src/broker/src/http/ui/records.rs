@@ -6,14 +6,14 @@
 use super::allowance::{Allowance, Lease, Need};
 use super::batches::Unreadable;
 use super::content::{Content, Truncation};
-use super::decoder::Decoder;
+use super::decoder::{Decoder, Part};
 use super::filter::Filter;
 use super::scan::{Cursor, Direction, Scan};
 use super::{fan_out, topics};
 use crate::admin_client::ask_within;
 use crate::admin_client::offsets::{self, OffsetSpec};
 use crate::http::fields::invalid;
-use crate::http::{Fields, HttpResult, Rejection, User};
+use crate::http::{Fields, HttpResult, Rejection, User, serializer};
 use ottla_base::errors::KafkaError;
 use ottla_client::text;
 use ottla_metadata::TopicImage;
@@ -129,6 +129,7 @@ pub(super) async fn list(node: &Arc<Node>, user: &User, body: Value, lease: &mut
         Start::Latest => (Offsets::new(), Direction::Older),
         _ => (Offsets::new(), Direction::Newer),
     };
+    let with_subject = if is_complete { Box::pin(with_subject(node, &topic.name)).await } else { Vec::new() };
     let need = if is_complete { Need::Complete } else { Need::List };
     let (allowance, time_max) = admit(node, lease, need).await?;
     let content = Content { search, filter, ..content(node, &topic, need, allowance) };
@@ -156,10 +157,20 @@ pub(super) async fn list(node: &Arc<Node>, user: &User, body: Value, lease: &mut
         "before": offsets(older), "cursor": offsets(newer), "ends": ends, "scanned": scanned,
         "older": left(older, Direction::Older), "newer": left(newer, Direction::Newer),
         "more": left(newer, Direction::Newer) > 0, "unavailable": unavailable, "failure": failure(&topic, &scan),
+        "with_subject": with_subject,
     });
     // The macro would copy the records.
     page["records"] = records.into();
     Ok(page)
+}
+
+/// Returns whether a seed of this topic would encode its `key` or `value`, so that an export must give their other data
+/// as bytes. If the registry does not respond, it returns both.
+async fn with_subject(node: &Arc<Node>, topic: &str) -> Vec<&'static str> {
+    let found = time::timeout(node.config.waits.schema_lookup, serializer::subjects(node, topic)).await;
+    let found = found.ok().and_then(Result::ok);
+    let parts = Part::BOTH.into_iter().filter(|part| found.as_ref().is_none_or(|it| it.contains_key(part)));
+    parts.map(Part::name).collect()
 }
 
 pub(super) async fn one(node: &Arc<Node>, user: &User, body: Value, lease: &mut Lease<'_>) -> HttpResult {

@@ -8,6 +8,7 @@ use crate::admin_client::offsets::{self, OffsetSpec, Partition};
 use crate::http::{Fields, HttpResult, Rejection, User};
 use ottla_base::ids::{is_internal_topic, uuid_to_text};
 use ottla_config::describe::ConfigSource;
+use ottla_config::describe::Selection;
 use ottla_metadata::TopicImage;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_server::node::{Node, configs};
@@ -100,7 +101,7 @@ pub(super) async fn describe(node: &Arc<Node>, user: &User, body: Value) -> Http
         })
     });
     let may_see = user.may(Operation::DescribeConfigs, Resource::Topic(&topic.name));
-    let configs = may_see.then(|| configs::topic(&node.config, &image, &topic.name).ok());
+    let configs = may_see.then(|| configs::topic(node, &image, &topic.name, Selection::ALL).ok());
     let configs = configs.flatten().into_iter().flatten().map(|it| {
         let source = match it.source {
             ConfigSource::Topic => "topic",

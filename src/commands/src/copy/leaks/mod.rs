@@ -39,8 +39,6 @@ use std::io::{self, BufRead, BufReader, Read};
 
 /// The size of one job of the pool, before it is extended to the end of a line.
 const BLOCK_BYTES: u64 = 128 << 10;
-/// How much is in memory at once. Signals are handled in between.
-const STEP_BYTES: usize = 4 << 20;
 
 pub(super) struct TopicFiles {
     pub topic: String,
@@ -88,7 +86,8 @@ async fn search_topic(originals: &Originals, dir: &Directory, topic: &TopicFiles
         let mut reader = BufReader::new(dir.content(file));
         while !reader.fill_buf().map_err(failed)?.is_empty() {
             let scan = |_: &mut (), block: Vec<u8>| scan::lines(originals, &topic.schemas, &block);
-            pool::map(&mut threads, read_blocks(&mut reader).map_err(failed)?, scan, |clues| {
+            let blocks = read_blocks(&mut reader, pool::step_bytes(threads.len())).map_err(failed)?;
+            pool::map(&mut threads, blocks, scan, |clues| {
                 evidence.add(clues.map_err(failed)?);
                 Ok(())
             })?;
@@ -99,9 +98,9 @@ async fn search_topic(originals: &Originals, dir: &Directory, topic: &TopicFiles
 }
 
 /// Each block consists of complete lines.
-fn read_blocks(reader: &mut BufReader<Content>) -> io::Result<Vec<Vec<u8>>> {
+fn read_blocks(reader: &mut BufReader<Content>, step_bytes: usize) -> io::Result<Vec<Vec<u8>>> {
     let (mut blocks, mut bytes) = (Vec::new(), 0);
-    while bytes < STEP_BYTES && !reader.fill_buf()?.is_empty() {
+    while bytes < step_bytes && !reader.fill_buf()?.is_empty() {
         let mut block = Vec::with_capacity(BLOCK_BYTES as usize + reader.capacity());
         reader.by_ref().take(BLOCK_BYTES).read_to_end(&mut block)?;
         reader.read_until(b'\n', &mut block)?;

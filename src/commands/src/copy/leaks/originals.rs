@@ -4,6 +4,7 @@
 //! by chance with a probability of 10^-13 at most.
 
 use super::kind::{Hint, Kind, WORD_BYTES_MIN, is_identifier};
+use foldhash::fast::RandomState;
 use std::collections::{BTreeMap, HashMap};
 use std::iter::successors;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
@@ -32,12 +33,14 @@ pub(crate) struct Masked<'a> {
 
 pub(crate) struct Originals {
     /// The key is a hash. As bytes, it needs no padding.
-    entries: HashMap<[u8; 8], Entry>,
+    entries: HashMap<[u8; 8], Entry, RandomState>,
     pub(super) entries_max: usize,
     /// Only hashes with this many leading zeros are kept.
     halvings: u32,
     /// For the hash of a value's first bytes, one bit for each length modulo 32. It rules out most positions of a text.
     heads: Vec<u32>,
+    /// One bit for each of `heads` that is not zero. Unlike those, it fits into a core's cache.
+    used_heads: Vec<u64>,
     longest: usize,
     /// A Bloom filter of all values that could pass for a field name, however short, so that none is printed.
     names: Vec<u64>,
@@ -76,10 +79,11 @@ impl Source {
 impl Default for Originals {
     fn default() -> Originals {
         Originals {
-            entries: HashMap::new(),
+            entries: HashMap::default(),
             entries_max: ENTRIES_MAX,
             halvings: 0,
             heads: vec![0; HEADS],
+            used_heads: vec![0; HEADS / 64],
             longest: 0,
             names: vec![0; NAME_BLOCKS],
             sources: Vec::new(),
@@ -114,7 +118,8 @@ impl Originals {
         if self.entries.len() >= self.entries_max {
             self.halvings += 1;
             // `retain` would leave tombstones, which can make the table grow.
-            let all = std::mem::replace(&mut self.entries, HashMap::with_capacity(self.entries_max / 2));
+            let all = std::mem::take(&mut self.entries);
+            self.entries.reserve(self.entries_max / 2);
             let is_kept = |key: [u8; 8]| u64::from_be_bytes(key).leading_zeros() >= self.halvings;
             self.entries.extend(all.into_iter().filter(|(key, _)| is_kept(*key)));
         }
@@ -135,6 +140,7 @@ impl Originals {
     fn insert(&mut self, value: &[u8], kind: Kind, index: u8) {
         let (Some(key), Some(head)) = (self.key(value), head(value)) else { return };
         self.heads[head] |= 1 << (value.len() % 32);
+        self.used_heads[head / 64] |= 1 << (head % 64);
         self.longest = self.longest.max(value.len());
         self.has_words |= kind == Kind::Word;
         let (weight, is_crowded) = (self.one_in(), kind == Kind::Id && self.neighbours(value).next().is_some());
@@ -194,10 +200,16 @@ impl Originals {
         })
     }
 
+    /// Whether a masked value may begin at the start of `text`, in any case of its ASCII letters.
+    #[inline]
+    pub(super) fn may_begin(&self, text: &[u8]) -> bool {
+        head(text).is_some_and(|head| self.used_heads[head / 64] >> (head % 64) & 1 == 1)
+    }
+
     /// Returns the lengths that a masked value at the start of `text` can have.
     #[inline]
     pub(super) fn lengths(&self, text: &[u8]) -> impl Iterator<Item = usize> + use<> {
-        let bits = head(text).map_or(0, |head| self.heads[head]);
+        let bits = head(text).filter(|_| self.may_begin(text)).map_or(0, |head| self.heads[head]);
         let end = if bits == 0 { 0 } else { self.longest.min(text.len()) + 1 };
         // The distance from each length to the next one whose bit is set.
         let from = move |length: usize| length + bits.rotate_right(length as u32 % 32).trailing_zeros() as usize;

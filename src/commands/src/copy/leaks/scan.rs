@@ -4,6 +4,7 @@ use super::super::mask::rewrite_encoded;
 use super::super::record;
 use super::super::schemas::Resolved;
 use super::evidence::Clue;
+use super::kind::WORD_BYTES_MIN;
 use super::originals::Originals;
 use super::search::Search;
 use base64::Engine;
@@ -192,7 +193,9 @@ impl Rewriter for Scan<'_> {
         let name = names.last().copied().unwrap_or_default();
         self.starts.push(self.names.len());
         self.names += name;
-        self.search(|search| search.name(name));
+        if name.len() >= WORD_BYTES_MIN || !name.is_ascii() {
+            self.search(|search| search.name(name));
+        }
     }
 
     fn leave(&mut self) {
@@ -224,6 +227,11 @@ impl Rewriter for Scan<'_> {
             Ok(text) => self.text(text),
             Err(_) => self.search(|search| search.binary(value)),
         }
+        Ok(None)
+    }
+
+    fn utf8(&mut self, value: &str) -> Result<Option<Vec<u8>>, Unreadable> {
+        self.text(value);
         Ok(None)
     }
 

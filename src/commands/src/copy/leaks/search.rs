@@ -6,6 +6,30 @@ use super::originals::{COMPARED_BYTES_MAX, Originals};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
+const WORD: u8 = 1;
+const BASE64: u8 = 2;
+const ESCAPE: u8 = 4;
+const NOT_ASCII: u8 = 8;
+
+/// Returns the classes of a byte. A table needs no branch, which random text would make the CPU mispredict.
+fn class(byte: u8) -> u8 {
+    const CLASSES: [u8; 256] = {
+        let (mut classes, mut byte) = ([NOT_ASCII; 256], 0u8);
+        while byte.is_ascii() {
+            classes[byte as usize] = match byte {
+                _ if byte.is_ascii_alphanumeric() => WORD | BASE64,
+                b'+' => BASE64 | ESCAPE,
+                b'/' | b'=' => BASE64,
+                b'\\' | b'%' | b'\'' => ESCAPE,
+                _ => 0,
+            };
+            byte += 1;
+        }
+        classes
+    };
+    CLASSES[usize::from(byte)]
+}
+
 pub(crate) struct Search<'a> {
     pub originals: &'a Originals,
     pub found: &'a mut dyn FnMut(Clue),
@@ -24,6 +48,7 @@ impl Search<'_> {
         // JSON has no other form for bytes.
         if text.len() >= 12
             && text.len().is_multiple_of(4)
+            && text.bytes().all(|byte| class(byte) & BASE64 != 0)
             && let Ok(bytes) = STANDARD.decode(text)
         {
             self.binary(&bytes);
@@ -44,11 +69,15 @@ impl Search<'_> {
             return;
         }
         // What looks like an escape may be none, as in `LIKE '%ada@example.com'`, so both readings are searched.
-        self.in_lower_case(text);
-        if text.bytes().any(|byte| matches!(byte, b'\\' | b'%' | b'\'' | b'+')) {
+        let classes = text.bytes().fold(0, |classes, byte| classes | class(byte));
+        match classes & NOT_ASCII {
+            0 => self.between_boundaries(text.as_bytes()),
+            _ => self.between_boundaries(text.to_lowercase().as_bytes()),
+        }
+        if classes & ESCAPE != 0 {
             let plain = unescaped(text.as_bytes());
             if plain != text.as_bytes() {
-                self.in_lower_case(&String::from_utf8_lossy(&plain));
+                self.between_boundaries(String::from_utf8_lossy(&plain).to_lowercase().as_bytes());
             }
         }
     }
@@ -88,38 +117,42 @@ impl Search<'_> {
         }
     }
 
-    /// Most texts are short and ASCII, and need no allocation.
-    fn in_lower_case(&mut self, text: &str) {
-        match [0u8; 64].get_mut(..text.len()).filter(|_| text.is_ascii()) {
-            Some(lower) => {
-                lower.iter_mut().zip(text.bytes()).for_each(|(to, byte)| *to = byte.to_ascii_lowercase());
-                self.between_boundaries(lower);
+    /// A match may not begin inside a word: `ann@example.com` is not in `joann@example.com`. Letters of `text` that are
+    /// not ASCII must be in lower case.
+    fn between_boundaries(&mut self, text: &[u8]) {
+        let mut follows_word = 0;
+        for (index, chunk) in text[..text.len().saturating_sub(WORD_BYTES_MIN - 1)].chunks(64).enumerate() {
+            let words = chunk.iter().rev().fold(0, |bits, byte| bits << 1 | u64::from(class(*byte) & WORD));
+            let mut starts = !(words & (words << 1 | follows_word)) & u64::MAX >> (64 - chunk.len());
+            follows_word = words >> 63;
+            while starts != 0 {
+                let start = 64 * index + starts.trailing_zeros() as usize;
+                starts &= starts - 1;
+                if self.originals.may_begin(&text[start..]) {
+                    self.starting_at(start, text);
+                }
             }
-            None => self.between_boundaries(text.to_lowercase().as_bytes()),
         }
     }
 
-    /// A match may not begin or end inside a word: `ann@example.com` is not in `joann@example.com`.
-    fn between_boundaries(&mut self, text: &[u8]) {
-        let is_boundary = |at: usize| {
-            at == 0 || at == text.len() || !text[at - 1].is_ascii_alphanumeric() || !text[at].is_ascii_alphanumeric()
-        };
-        for start in (0..text.len().saturating_sub(WORD_BYTES_MIN - 1)).filter(|start| is_boundary(*start)) {
-            for length in self.originals.lengths(&text[start..]) {
-                let end = start + length;
-                if length == COMPARED_BYTES_MAX || is_boundary(end) {
-                    let is_alone =
-                        matches!((text[..start].last(), text.get(end)), (None, None) | (Some(b'\''), Some(b'\'')));
-                    match self.originals.get(&text[start..end]) {
-                        Some((Kind::Unique | Kind::Phrase, _)) => (self.found)(Clue::Certain),
-                        Some((Kind::Word, hash)) if is_alone => (self.found)(Clue::Word(hash)),
-                        Some((Kind::Id, hash)) => (self.found)(Clue::Id { hash, digits: length as u32 }),
-                        _ => {}
-                    }
-                    if is_id(&text[start..end]) {
-                        self.originals.neighbours(&text[start..end]).for_each(|it| (self.found)(Clue::Neighbour(it)));
-                    }
-                }
+    #[inline(never)]
+    fn starting_at(&mut self, start: usize, text: &[u8]) {
+        for length in self.originals.lengths(&text[start..]) {
+            let end = start + length;
+            let is_inside_word = text.get(end).is_some_and(|next| class(text[end - 1]) & class(*next) & WORD != 0);
+            if is_inside_word && length != COMPARED_BYTES_MAX {
+                continue;
+            }
+            let lower = text[start..end].to_ascii_lowercase();
+            let is_alone = matches!((text[..start].last(), text.get(end)), (None, None) | (Some(b'\''), Some(b'\'')));
+            match self.originals.get(&lower) {
+                Some((Kind::Unique | Kind::Phrase, _)) => (self.found)(Clue::Certain),
+                Some((Kind::Word, hash)) if is_alone => (self.found)(Clue::Word(hash)),
+                Some((Kind::Id, hash)) => (self.found)(Clue::Id { hash, digits: length as u32 }),
+                _ => {}
+            }
+            if is_id(&lower) {
+                self.originals.neighbours(&lower).for_each(|it| (self.found)(Clue::Neighbour(it)));
             }
         }
     }

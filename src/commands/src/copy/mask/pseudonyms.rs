@@ -46,10 +46,15 @@ impl Pseudonyms {
         }
         let hash = self.hash(&[b"text", value]);
         let hex = hex(hash);
-        match text.parse() {
-            Ok(IpAddr::V4(ip)) => Ipv4Addr::from_bits(self.permute(ip.to_bits().into(), 1 << 32) as u32).to_string(),
-            Ok(IpAddr::V6(_)) => Ipv6Addr::from_bits(hash).to_string(),
-            _ if !(text.contains('@') || text.contains(':')) || text.contains(char::is_whitespace) => hex,
+        let may_be_address = value.iter().all(|byte| byte.is_ascii_hexdigit() || matches!(byte, b'.' | b':'));
+        match may_be_address.then(|| text.parse().ok()).flatten() {
+            Some(IpAddr::V4(ip)) => Ipv4Addr::from_bits(self.permute(ip.to_bits().into(), 1 << 32) as u32).to_string(),
+            Some(IpAddr::V6(_)) => Ipv6Addr::from_bits(hash).to_string(),
+            _ if !text.bytes().fold(false, |has, byte| has | matches!(byte, b'@' | b':'))
+                || text.contains(char::is_whitespace) =>
+            {
+                hex
+            }
             _ if text.contains("://") => format!("https://example.com/{hex}"),
             _ if text.contains('@') => hex + "@example.com",
             _ => hex,

@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const AUTHORIZER: &str = "authorizer.class.name";
+const ROLES: &str = "process.roles";
 const OFFSETS_FACTOR: &str = "offsets.topic.replication.factor";
 const TRANSACTIONS_FACTOR: &str = "transaction.state.log.replication.factor";
 const TRANSACTION_TIMEOUT_MAX: &str = "transaction.max.timeout.ms";
@@ -107,7 +108,7 @@ impl Search<'_> {
 /// Checks whether the link leads to broker `id`. Before Kafka 4.4, no response includes the broker's own id. However, a
 /// broker describes only its own settings, and states its id when it rejects a request for another broker's.
 async fn identify(link: &mut Link, id: i32) -> Identity {
-    let keys = [AUTHORIZER, OFFSETS_FACTOR, TRANSACTIONS_FACTOR, TRANSACTION_TIMEOUT_MAX];
+    let keys = [AUTHORIZER, ROLES, OFFSETS_FACTOR, TRANSACTIONS_FACTOR, TRANSACTION_TIMEOUT_MAX];
     match describe_configs(link, Kind::Broker, &[id.to_string()], &keys).await.map(|mut it| it.pop()) {
         Ok(Some(result)) => identity_in(&result),
         Ok(None) => Identity::Unknown(Cause::Unsupported("DescribeConfigs for brokers".into())),
@@ -125,6 +126,7 @@ fn identity_in(result: &DescribeConfigsResult) -> Identity {
     }
     Identity::Expected(BrokerSettings {
         has_no_authorizer: setting::<String>(result, AUTHORIZER).is_some_and(|class| class.is_empty()),
+        is_controller: setting::<String>(result, ROLES).is_some_and(|roles| roles.contains("controller")),
         offsets_replication_factor: setting(result, OFFSETS_FACTOR),
         transactions_replication_factor: setting(result, TRANSACTIONS_FACTOR),
         transaction_timeout_ms_max: setting(result, TRANSACTION_TIMEOUT_MAX),

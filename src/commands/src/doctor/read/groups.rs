@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const GROUPS_PER_REQUEST: usize = 100;
 const PERMISSION: Permission = Permission::DescribeGroup;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Listed {
     pub id: StrBytes,
     protocol: Protocol,

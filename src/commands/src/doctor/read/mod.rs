@@ -7,6 +7,8 @@
 //! - Whatever a failed request should have returned is noted as a gap, except that a leader's storage error is
 //!   evidence for a finding.
 
+mod ages;
+pub(super) mod availability;
 mod brokers;
 mod controller;
 mod coordinators;
@@ -15,18 +17,20 @@ mod groups;
 mod leader_errors;
 mod link;
 mod offsets;
+mod polls;
 mod topics;
 mod transactions;
 mod visibility;
 
 use super::gaps::{Cause, Gaps};
-use super::snapshot::{Leader, OFFSETS_TOPIC, Sample, Snapshot, TRANSACTIONS_TOPIC};
+use super::snapshot::{Leader, OFFSETS_TOPIC, Polls, RECENT, Sample, Snapshot, TRANSACTIONS_TOPIC};
 use crate::address::{SECURITY_ADVICE, Unreached, address_of};
 use groups::Listed;
 use leader_errors::LeaderErrors;
 use link::{Link, concurrently};
 use ottla_client::{Config, Node, TopicPartition};
 use ottla_net::time;
+use polls::POLL_COUNT;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
@@ -58,6 +62,8 @@ impl fmt::Display for NoCluster {
 pub(crate) struct Reader<'a> {
     peers: Vec<Peer>,
     gaps: &'a Gaps,
+    /// When the first sample was complete.
+    watched_since: time::Instant,
 }
 
 /// A broker that responds.
@@ -88,7 +94,7 @@ impl<'a> Reader<'a> {
         });
         snapshot.without_controller = quorum.is_none().then(|| address_of(&bootstrap_node));
         snapshot.quorum = quorum.unwrap_or_default();
-        let mut reader = Reader { peers: Vec::new(), gaps };
+        let mut reader = Reader { peers: Vec::new(), gaps, watched_since: time::Instant::now() };
         for (node, (broker, link)) in nodes.iter().zip(found) {
             snapshot.brokers.insert(node.id, broker);
             match link {
@@ -113,15 +119,39 @@ impl<'a> Reader<'a> {
         Ok((reader, snapshot))
     }
 
+    /// Counts the recent records of these sorted partitions. Their timestamps cover more time than two samples would.
+    pub(crate) async fn count_recent_writes(&mut self, snapshot: &mut Snapshot, partitions: &[TopicPartition]) {
+        let (gaps, start_ms) = (self.gaps, snapshot.first.time_ms - RECENT.as_millis() as i64);
+        let led = by_leader(snapshot, |it| partitions.binary_search(it).is_ok());
+        let reads = self.peers.iter_mut().map(async |peer| {
+            let own = led.get(&peer.id).map_or(&[][..], Vec::as_slice);
+            offsets::since(&mut peer.link, own, start_ms, &mut LeaderErrors::new(gaps)).await
+        });
+        for (partition, first) in concurrently(reads).await.into_iter().flatten() {
+            if let Some(log) = snapshot.first.offsets.get(&partition) {
+                let count = if first < 0 { 0 } else { (log.high_watermark - first).max(0) };
+                snapshot.recent_writes.insert(partition, count);
+            }
+        }
+    }
+
     /// Follows the groups for `interval`, and then takes the second sample.
     pub(crate) async fn watch(&mut self, snapshot: &mut Snapshot, interval: Duration) {
         let start = time::Instant::now();
+        (self.watched_since, snapshot.polls) = (start, Polls::new(&snapshot.first));
         let watched = BTreeSet::from_iter(snapshot.groups.keys().cloned());
         let ignored = Gaps::default();
-        for number in 1..=VIEW_COUNT {
-            time::sleep_until(start + interval * number / VIEW_COUNT).await;
+        for number in 1..=POLL_COUNT {
+            time::sleep_until(start + interval * number / POLL_COUNT).await;
+            // Skip a poll that is overdue, so that a slow cluster does not prolong the interval.
+            if start.elapsed() < interval * (number + 1) / POLL_COUNT {
+                self.poll(snapshot).await;
+            }
+            if !number.is_multiple_of(POLL_COUNT / VIEW_COUNT) {
+                continue;
+            }
             // Requests fail briefly while a coordinator moves. A lasting failure also occurs in the last round.
-            let gaps = if number == VIEW_COUNT { self.gaps } else { &ignored };
+            let gaps = if number == POLL_COUNT { self.gaps } else { &ignored };
             // Listing finds the groups that have moved or got members. It also keeps idle connections open.
             let lists = self.peers.iter_mut().map(async |it| it.groups = groups::list(&mut it.link, it.id, gaps).await);
             concurrently(lists).await;
@@ -133,6 +163,7 @@ impl<'a> Reader<'a> {
         let consumed = BTreeSet::from_iter(snapshot.first.committed.values().flat_map(BTreeMap::keys));
         let second = self.sample(snapshot, |it| was_blocked(it) || consumed.contains(it), was_blocked).await;
         (snapshot.second, snapshot.interval) = (Some(second), interval);
+        self.read_ages(snapshot).await;
     }
 
     /// Finds out which denials are not caused by ACLs. Call it last. Without a working link, the check has failed anyway.
@@ -188,15 +219,7 @@ impl<'a> Reader<'a> {
         needs_open_writes: impl Fn(&TopicPartition) -> bool,
     ) -> Sample {
         let (mut sample, gaps) = (Sample::default(), self.gaps);
-        let mut led: BTreeMap<i32, Vec<TopicPartition>> = BTreeMap::new();
-        for (name, _, it) in snapshot.partitions() {
-            let partition = TopicPartition::new(name, it.index);
-            if let Leader::Broker(id) = it.leader
-                && needs_offsets(&partition)
-            {
-                led.entry(id).or_default().push(partition);
-            }
-        }
+        let led = by_leader(snapshot, needs_offsets);
         let reads = self.peers.iter_mut().map(async |peer| {
             let mut errors = LeaderErrors::new(gaps);
             let offsets =
@@ -244,6 +267,20 @@ async fn open_bootstrap(config: &Config, timeout: Duration) -> Result<(Link, Vec
     }
     let working = links.iter().map(|link| link.node().clone()).collect();
     links.into_iter().next().map(|link| (link, working)).ok_or(NoCluster::Unreached(Unreached(faults)))
+}
+
+/// Returns the sorted partitions that each broker leads, as far as they match.
+fn by_leader(snapshot: &Snapshot, matches: impl Fn(&TopicPartition) -> bool) -> BTreeMap<i32, Vec<TopicPartition>> {
+    let mut led: BTreeMap<i32, Vec<TopicPartition>> = BTreeMap::new();
+    for (name, _, it) in snapshot.partitions() {
+        let partition = TopicPartition::new(name, it.index);
+        if let Leader::Broker(id) = it.leader
+            && matches(&partition)
+        {
+            led.entry(id).or_default().push(partition);
+        }
+    }
+    led
 }
 
 fn without_leader(snapshot: &Snapshot, topic: &str) -> Vec<TopicPartition> {

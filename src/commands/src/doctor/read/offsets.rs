@@ -37,6 +37,34 @@ pub(super) async fn list(
     found
 }
 
+/// Returns the offset of each partition's first record from `time_ms` on, or -1 if it has none. Precondition:
+/// `partitions` are sorted.
+pub(super) async fn since(
+    link: &mut Link,
+    partitions: &[TopicPartition],
+    time_ms: i64,
+    errors: &mut LeaderErrors<'_>,
+) -> BTreeMap<TopicPartition, i64> {
+    let mut found = BTreeMap::new();
+    for chunk in partitions.chunks(PARTITIONS_PER_REQUEST) {
+        found.extend(request(link, chunk, time_ms, Isolation::ReadUncommitted, errors).await);
+    }
+    found
+}
+
+/// As [`list`], but only the high watermarks.
+pub(super) async fn high_watermarks(
+    link: &mut Link,
+    partitions: &[TopicPartition],
+    errors: &mut LeaderErrors<'_>,
+) -> BTreeMap<TopicPartition, i64> {
+    let mut found = BTreeMap::new();
+    for chunk in partitions.chunks(PARTITIONS_PER_REQUEST) {
+        found.extend(request(link, chunk, LATEST, Isolation::ReadUncommitted, errors).await);
+    }
+    found
+}
+
 async fn request(
     link: &mut Link,
     partitions: &[TopicPartition],
@@ -61,7 +89,9 @@ async fn request(
     for topic in &topics {
         for it in topic.partitions.iter().filter(|it| it.error_code != codes::UNKNOWN_TOPIC_OR_PARTITION) {
             let partition = TopicPartition::new(&topic.name, it.partition_index);
-            if errors.note("offsets", &partition, it.error_code, Permission::DescribeTopic) && it.offset >= 0 {
+            // Only a search by time may find no offset.
+            let is_valid = it.offset >= 0 || timestamp >= 0;
+            if errors.note("offsets", &partition, it.error_code, Permission::DescribeTopic) && is_valid {
                 offsets.insert(partition, it.offset);
             }
         }

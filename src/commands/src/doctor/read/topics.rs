@@ -2,6 +2,7 @@
 
 use super::link::{ANY_VERSION, Link};
 use crate::doctor::gaps::{Cause, Gaps};
+use crate::doctor::observation::Reassignment;
 use crate::doctor::permission::Permission;
 use crate::doctor::snapshot::{Leader, Partition, Snapshot, Topic};
 use ottla_base::errors::codes;
@@ -89,11 +90,11 @@ pub(crate) fn update_leaders(snapshot: &mut Snapshot, response: &MetadataRespons
     }
 }
 
-fn nodes(response: &MetadataResponse) -> Vec<Node> {
+pub(super) fn nodes(response: &MetadataResponse) -> Vec<Node> {
     response.brokers.iter().map(|it| Node::new(it.node_id.0, &it.host, it.port, None)).collect()
 }
 
-fn partition(it: &MetadataResponsePartition) -> Partition {
+pub(super) fn partition(it: &MetadataResponsePartition) -> Partition {
     let leader = match it.leader_id.0 {
         id @ 0.. => Leader::Broker(id),
         _ if it.error_code == codes::LISTENER_NOT_FOUND => Leader::Unlisted,
@@ -118,17 +119,27 @@ async fn list_reassignments(
     for node in listers.iter().flatten() {
         let link = Link::open(node, config, timeout).await;
         let mut link = link.map_err(|fault| Cause::Failed(format!("the broker's address {fault}")))?;
-        let request = ListPartitionReassignmentsRequest::default().with_topics(None);
-        let response = link.send(&request.with_timeout_ms(millis(link.response_timeout())), ANY_VERSION).await?;
-        if response.error_code != codes::NOT_CONTROLLER {
-            Cause::check(response.error_code, Permission::DescribeCluster)?;
-            let all = response.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (&topic.name, it)));
-            return Ok(all
-                .map(|(name, it)| (TopicPartition::new(name, it.partition_index), ids(&it.adding_replicas)))
-                .collect());
+        if let Some(listed) = reassignments(&mut link).await? {
+            return Ok(listed.into_iter().map(|(partition, it)| (partition, it.adding)).collect());
         }
     }
     Err(Cause::Failed("no controller responds".into()))
+}
+
+/// Returns `None` if the broker neither is the controller nor reaches it.
+pub(super) async fn reassignments(link: &mut Link) -> Result<Option<BTreeMap<TopicPartition, Reassignment>>, Cause> {
+    let request = ListPartitionReassignmentsRequest::default().with_topics(None);
+    let response = link.send(&request.with_timeout_ms(millis(link.response_timeout())), ANY_VERSION).await?;
+    if response.error_code == codes::NOT_CONTROLLER {
+        return Ok(None);
+    }
+    Cause::check(response.error_code, Permission::DescribeCluster)?;
+    let all = response.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (&topic.name, it)));
+    let all = all.map(|(name, it)| {
+        let reassignment = Reassignment { adding: ids(&it.adding_replicas), removing: ids(&it.removing_replicas) };
+        (TopicPartition::new(name, it.partition_index), reassignment)
+    });
+    Ok(Some(all.collect()))
 }
 
 pub(crate) async fn read_settings(link: &mut Link, topics: &mut BTreeMap<String, Topic>, gaps: &Gaps) {

@@ -29,8 +29,12 @@ pub(super) async fn check(link: &mut Link, snapshot: &Snapshot, gaps: &Gaps) -> 
 async fn topics(link: &mut Link, snapshot: &Snapshot) -> Result<(), Cause> {
     // DescribeLogDirs lists all topics, including those that a specific ACL denies.
     let on_disks = snapshot.brokers.values().flat_map(|it| &it.disks).flat_map(|it| it.topic_bytes.keys());
-    let unlisted =
-        BTreeSet::from_iter(on_disks.filter(|name| !snapshot.topics.contains_key(*name)).map(String::as_str));
+    probe_topics(link, on_disks.filter(|name| !snapshot.topics.contains_key(*name)).map(String::as_str)).await
+}
+
+/// Fails if the user may not describe all topics, or one of the `unlisted` ones.
+pub(super) async fn probe_topics(link: &mut Link, unlisted: impl Iterator<Item = &str>) -> Result<(), Cause> {
+    let unlisted = BTreeSet::from_iter(unlisted);
     // The metadata log is not a topic that a user can be allowed to describe.
     let unlisted = unlisted.into_iter().filter(|name| *name != "__cluster_metadata");
     let names = Vec::from_iter(unlisted.take(NAMES_MAX).chain([UNUSED_NAME]));

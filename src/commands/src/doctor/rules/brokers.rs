@@ -1,8 +1,10 @@
 //! Rules for brokers and controllers that are down, and for advertised addresses that do not lead to their broker.
 
 use crate::doctor::finding::{Finding, Kind, Severity, Subject};
-use crate::doctor::snapshot::{AddressFault, Broker, Leader, Snapshot};
+use crate::doctor::snapshot::{AddressFault, Broker, Leader, Quorum, Snapshot};
+use crate::doctor::text::option;
 use crate::words::counted;
+use ottla_base::ids::{Uuid, uuid_to_text};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn check(snapshot: &Snapshot) -> Vec<Finding> {
@@ -21,8 +23,17 @@ pub(super) fn check(snapshot: &Snapshot) -> Vec<Finding> {
         Some(broker) => broker.fault.is_some(),
         None => replica_counts.get(id).is_some_and(|count| *count > 0),
     };
-    let silent = snapshot.quorum.silent.iter().filter(|id| !is_reported(id));
-    findings.extend(silent.map(|id| controller_down(snapshot, *id)));
+    let quorum = &snapshot.quorum;
+    findings.extend(quorum.silent.iter().filter_map(|id| match quorum.replaced.get(id) {
+        Some(directory) => Some(lost_voter(snapshot, *id, *directory)),
+        None => (!is_reported(id)).then(|| controller_down(snapshot, *id)),
+    }));
+    // A broker's listener does not list the controllers, so a dedicated one is recognized by being no broker.
+    let is_controller = |id: &i32| match snapshot.brokers.get(id) {
+        Some(broker) => broker.settings.as_ref().is_some_and(|it| it.is_controller),
+        None => !replica_counts.contains_key(id),
+    };
+    findings.extend(quorum.observers.iter().filter(|id| is_controller(id)).map(|id| not_a_voter(snapshot, *id)));
     for (id, replica_count) in replica_counts.into_iter().filter(|(id, _)| !snapshot.brokers.contains_key(id)) {
         // A fenced broker leaves every ISR that has a leader, so one that is still there is running.
         let is_running = in_sync.contains(&id) && !snapshot.fenced.contains(&id);
@@ -45,20 +56,54 @@ fn no_controller(address: &str) -> Finding {
 }
 
 fn controller_down(Snapshot { quorum, tool_options, .. }: &Snapshot, id: i32) -> Finding {
-    let (count, majority) = (quorum.voter_count, quorum.voter_count / 2 + 1);
     Finding {
         severity: Severity::Problem,
         kind: Kind::ControllerDown,
         subject: Subject::default(),
-        evidence: format!(
-            "Controller {id} does not follow the active controller. That leaves {} of {count} voters, and the cluster \
-             needs {majority} to elect leaders and to change metadata.",
-            count.saturating_sub(quorum.silent.len())
-        ),
+        evidence: format!("Controller {id} does not follow the active controller. {}", voters_left(quorum)),
         advice: format!(
             "Start controller {id}, or look in its log why it cannot reach the others. `ottla kafka-metadata-quorum \
              {tool_options} describe --replication` shows when it was last seen."
         ),
+    }
+}
+
+fn lost_voter(Snapshot { quorum, tool_options, .. }: &Snapshot, id: i32, directory: Uuid) -> Finding {
+    Finding {
+        severity: Severity::Problem,
+        kind: Kind::LostVoter,
+        subject: Subject::default(),
+        evidence: format!(
+            "Controller {id} runs with a new metadata directory, but its vote belongs to the former one. {}",
+            voters_left(quorum)
+        ),
+        advice: format!(
+            "Remove the former voter with `ottla kafka-metadata-quorum {tool_options} remove-controller \
+             --controller-id {id} {}`. Then run `kafka-metadata-quorum add-controller` on the machine of controller {id}.",
+            option("--controller-directory-id", &uuid_to_text(directory))
+        ),
+    }
+}
+
+fn voters_left(Quorum { voter_count, silent, .. }: &Quorum) -> String {
+    format!(
+        "That leaves {} of {voter_count} voters, and the cluster needs {} to elect leaders and to change metadata.",
+        voter_count.saturating_sub(silent.len()),
+        voter_count / 2 + 1
+    )
+}
+
+fn not_a_voter(snapshot: &Snapshot, id: i32) -> Finding {
+    let role = if snapshot.brokers.contains_key(&id) { "is a controller" } else { "is not a listed broker" };
+    Finding {
+        severity: Severity::Warning,
+        kind: Kind::NotAVoter,
+        subject: Subject::default(),
+        evidence: format!(
+            "Node {id} {role}, and follows the metadata log without a vote. The quorum has {}, and gains nothing from it.",
+            counted(snapshot.quorum.voter_count, "voter")
+        ),
+        advice: format!("If node {id} is meant to vote, run `kafka-metadata-quorum add-controller` on its machine."),
     }
 }
 

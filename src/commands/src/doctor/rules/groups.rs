@@ -94,6 +94,7 @@ fn stuck(snapshot: &Snapshot, group: &str, views: &[GroupView]) -> Option<Findin
             if let (Some(&offset), Some(offsets)) = (after.get(partition), snapshot.first.offsets.get(partition))
                 && let lag = lag(offset, offsets)
                 && lag > MARKER_LAG
+                && !snapshot.has_nothing_unread(partition, offset)
             {
                 total_lag = total_lag.saturating_add(lag);
                 places.push(format!("{partition} at offset {offset}"));

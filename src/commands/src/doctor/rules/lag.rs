@@ -4,20 +4,13 @@
 //! texts count offsets, because compaction and transaction markers make the number of records smaller.
 
 use super::groups::{FRAMEWORK_COMMIT_TIME, MARKER_LAG, assignment, describe, is_unchanged, lag, may_commit_later};
+use super::pace::Commits;
 use crate::doctor::finding::{Finding, Kind, Severity, Subject};
 use crate::doctor::snapshot::{GroupView, Offsets, Sample, Snapshot};
 use crate::doctor::text::option;
 use crate::words::{counted, some_of};
 use ottla_client::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
-
-/// The default of `auto.commit.interval.ms`.
-const COMMIT_TIME: Duration = Duration::from_secs(5);
-/// A consumer keeps up if it reads at this fraction of the producers' rate. The rest allows for uneven traffic.
-const RATE_FRACTION_MIN: f64 = 0.9;
-/// A smaller growth of the lag says nothing about rates.
-const GROWTH_MIN: i64 = 10;
 
 pub(super) fn check(snapshot: &Snapshot) -> Vec<Finding> {
     let findings = groups(snapshot).flat_map(|group| {
@@ -33,8 +26,14 @@ pub(crate) fn undecided_groups(snapshot: &Snapshot) -> impl Iterator<Item = &str
     let undecided = groups(snapshot).filter(|group| {
         group.may_run_unseen() && group.stopped().is_some()
             || may_commit_later(group.snapshot, group.views) && group.falling_behind().is_some()
+            || group.awaits_commit() && group.falling_behind().is_none()
     });
     undecided.map(|group| group.name)
+}
+
+/// Whether a consumer is behind, and its commits so far do not show whether it keeps up.
+pub(crate) fn awaits_commit(snapshot: &Snapshot) -> bool {
+    groups(snapshot).any(|group| !may_commit_later(snapshot, group.views) && group.awaits_commit())
 }
 
 pub(crate) fn has_candidates(Snapshot { first, .. }: &Snapshot) -> bool {
@@ -134,7 +133,9 @@ impl Group<'_> {
         if !self.is_empty() || self.positions.values().any(|it| it.consumed() != 0) {
             return None;
         }
-        let found = self.select(|it| it.backlog() > 0).filter(|found| sum(found, Position::written) > 0)?;
+        let found = self
+            .select(|it| it.backlog() > 0 && !self.snapshot.has_nothing_unread(it.partition, it.committed))
+            .filter(|found| sum(found, Position::written) > 0)?;
         let evidence = format!(
             "Group {} has no members and committed nothing in {} s, while {} grew by {}. Its lag there is {}.",
             self.name,
@@ -149,17 +150,26 @@ impl Group<'_> {
     }
 
     fn falling_behind(&self) -> Option<Finding> {
-        let slow = self.consumers()?.into_iter().filter(|(_, it)| is_too_slow(it, self.snapshot.interval));
-        let (consumers, positions): (Vec<_>, Vec<_>) = slow.unzip();
-        let found = Some(positions.concat()).filter(|it| !it.is_empty())?;
+        let (mut consumers, mut found, mut paces) = (Vec::new(), Vec::new(), Vec::new());
+        for (consumer, positions) in self.consumers() {
+            // The polls cannot tell a lag from records that an open transaction holds back.
+            if positions.iter().any(|it| it.lag() > MARKER_LAG)
+                && let Some(pace) = self.commits(&positions).too_slow(self.snapshot.interval)
+            {
+                consumers.push(consumer);
+                found.extend(positions);
+                paces.push(pace);
+            }
+        }
+        consumers.dedup();
         let evidence = format!(
-            "Group {} is falling behind on {}. In {} s it advanced by {}, while producers added {}. Its lag \
-             there is {}.",
+            "Group {} is falling behind on {}. In {:.0} s between commits it advanced by {}, while producers added {}. \
+             Its lag there is {}.",
             self.name,
             list(&found, |_| String::new()),
-            self.snapshot.interval.as_secs(),
-            counted(sum(&found, Position::consumed), "offset"),
-            sum(&found, Position::written),
+            paces.iter().map(|it| it.duration).max()?.as_secs_f64(),
+            counted(paces.iter().map(|it| it.consumed).fold(0, i64::saturating_add), "offset"),
+            paces.iter().map(|it| it.written_min).fold(0, i64::saturating_add),
             sum(&found, Position::lag)
         );
         let advice = format!(
@@ -170,17 +180,26 @@ impl Group<'_> {
         Some(self.warning(Kind::LaggingGroup, &found, evidence, advice))
     }
 
+    fn awaits_commit(&self) -> bool {
+        self.consumers().iter().any(|(_, positions)| self.commits(positions).needs_another(self.snapshot.interval))
+    }
+
+    fn commits(&self, positions: &[&Position<'_>]) -> Commits {
+        Commits::of(&self.snapshot.polls, self.name, &Vec::from_iter(positions.iter().map(|it| it.partition)))
+    }
+
     /// Returns each consumer's description and positions, unless a rebalance has interrupted them. The partitions of a
-    /// consumer are judged together, because it may neglect one while it catches up on another.
-    fn consumers(&self) -> Option<Vec<(String, Vec<&Position<'_>>)>> {
+    /// member are judged together, because it may neglect one while it catches up on another. Without members, each
+    /// partition may have its own consumer, which commits at other times than the others.
+    fn consumers(&self) -> Vec<(String, Vec<&Position<'_>>)> {
         if self.is_empty() {
-            return Some(vec![("its consumers".to_owned(), self.select(|it| it.consumed() != 0)?)]);
+            return self.positions.values().map(|it| ("its consumers".to_owned(), vec![it])).collect();
         }
-        let last = self.views.last().filter(|last| self.views.iter().all(|view| is_unchanged(last, view)))?;
-        let consumers = last.members.iter().map(|member| {
+        let last = self.views.last().filter(|last| self.views.iter().all(|view| is_unchanged(last, view)));
+        let consumers = last.into_iter().flat_map(|view| &view.members).map(|member| {
             (describe(member), assignment(member).iter().filter_map(|it| self.positions.get(it)).collect())
         });
-        Some(consumers.collect())
+        consumers.collect()
     }
 
     /// Whether the group is known to have had no members. An old broker reveals that only in a description.
@@ -217,18 +236,6 @@ impl Group<'_> {
         let subject = Subject { groups: vec![self.name.to_owned()], ..Subject::partitions(partitions) };
         Finding { severity: Severity::Warning, kind, subject, evidence, advice }
     }
-}
-
-/// Whether a consumer makes progress, but is far behind and slower than the producers.
-fn is_too_slow(positions: &[&Position<'_>], interval: Duration) -> bool {
-    let (consumed, written) = (sum(positions, Position::consumed), sum(positions, Position::written));
-    // Periodic commits may show the work of only a part of the interval, such as 5 of 7 seconds.
-    let shown = interval.saturating_sub(COMMIT_TIME).max(COMMIT_TIME).min(interval);
-    consumed > 0
-        && positions.iter().all(|it| it.consumed() >= 0)
-        && sum(positions, Position::backlog) > consumed
-        && written.saturating_sub(consumed) >= GROWTH_MIN
-        && (consumed as f64) < written as f64 * shown.div_duration_f64(interval) * RATE_FRACTION_MIN
 }
 
 fn sum<'a>(positions: &[&Position<'a>], value: impl Fn(&Position<'a>) -> i64) -> i64 {

@@ -3,19 +3,27 @@
 //! Invariant: wrong advice is worse than none. A rule concludes nothing from what is unknown, and a symptom that may
 //! have a harmless cause is a warning that names that cause.
 
+mod ages;
 mod brokers;
 mod disks;
 mod groups;
 mod lag;
 mod offline;
+mod pace;
 mod partitions;
 mod settings;
+mod skew;
 #[cfg(test)]
 mod tests;
 mod transactions;
 
+pub(super) use skew::candidates as skew_candidates;
+
 use super::finding::Finding;
 use super::snapshot::Snapshot;
+use ottla_client::TopicPartition;
+
+pub(super) use lag::awaits_commit;
 
 pub(super) fn check(snapshot: &Snapshot) -> Vec<Finding> {
     let rules = [
@@ -24,11 +32,20 @@ pub(super) fn check(snapshot: &Snapshot) -> Vec<Finding> {
         offline::check,
         partitions::check,
         settings::check,
+        skew::check,
         transactions::check,
         groups::check,
         lag::check,
     ];
-    rules.iter().flat_map(|rule| rule(snapshot)).collect()
+    let mut findings = Vec::from_iter(rules.iter().flat_map(|rule| rule(snapshot)));
+    findings.iter_mut().for_each(|finding| ages::add(snapshot, finding));
+    findings
+}
+
+/// Returns a partition and a committed offset for each finding about a group whose leaders have not reported an age.
+pub(super) fn positions_without_age(snapshot: &Snapshot) -> Vec<(TopicPartition, i64)> {
+    let findings = groups::check(snapshot).into_iter().chain(lag::check(snapshot));
+    findings.filter_map(|finding| ages::missing(snapshot, &finding)).collect()
 }
 
 /// Whether the first sample has a transaction or group whose health can be judged only over time.

@@ -3,7 +3,9 @@
 use super::*;
 use crate::doctor::finding::Subject;
 use crate::doctor::snapshot::*;
+use ottla_base::rng::Rng;
 use ottla_client::TopicPartition;
+use ottla_seed_runner::Seeds;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -160,6 +162,28 @@ impl Snapshot {
         self
     }
 
+    /// Fills the polls as if the offsets had moved steadily from the first sample to the second.
+    fn steadily(&mut self) -> &mut Self {
+        let values = |it: &Sample| (it.committed["g"][&t0()], it.offsets[&t0()].high_watermark);
+        let (first, last) = (values(&self.first), values(self.later()));
+        self.polls = Polls::new(&self.first);
+        for step in 1..=7 {
+            let between = |from: i64, to: i64| from + (to - from) * step / 7;
+            self.poll(1000 * step, between(first.0, last.0), between(first.1, last.1));
+        }
+        self
+    }
+
+    fn poll(&mut self, time_ms: i64, committed: i64, end: i64) {
+        let committed = [("g".into(), [(t0(), committed)].into())].into();
+        self.polls.add(Duration::from_millis(time_ms as u64), &committed, |_| Some(end));
+    }
+
+    fn aged(&mut self, committed: i64, ms: i64, is_estimate: bool) -> &mut Self {
+        self.ages.insert(t0(), [(committed, Age { ms, is_estimate })].into());
+        self
+    }
+
     fn start_log_at(&mut self, offset: i64) -> &mut Self {
         self.both(|it| it.offsets.get_mut(&t0()).unwrap().log_start = offset)
     }
@@ -275,13 +299,30 @@ fn brokers_that_are_not_listed() {
         ),
         (
             "a dedicated controller",
-            |it| it.quorum = Quorum { voter_count: 3, silent: [9].into() },
+            |it| it.quorum = Quorum { voter_count: 3, silent: [9].into(), ..Quorum::default() },
             &["problem controller-down: leaves 2 of 3 voters, and the cluster needs 2"],
         ),
         (
             "a combined node",
-            |it| it.fence(3).place(&[1, 2, 3], &[1, 2], 2).quorum = Quorum { voter_count: 3, silent: [3].into() },
+            |it| {
+                it.fence(3).place(&[1, 2, 3], &[1, 2], 2).quorum =
+                    Quorum { voter_count: 3, silent: [3].into(), ..Quorum::default() }
+            },
             &["problem broker-down", "problem under-replicated"],
+        ),
+        (
+            "a combined node with a new disk",
+            |it| {
+                let replaced = [(3, ottla_base::ids::Uuid::from_u128(1))].into();
+                it.quorum = Quorum { voter_count: 3, silent: [3].into(), replaced, ..Quorum::default() };
+            },
+            &["problem lost-voter: --controller-id 3 --controller-directory-id AAAAAAAAAAAAAAAAAAAAAQ`"],
+        ),
+        ("brokers are observers", |it| it.quorum.observers = [1, 2, 3].into(), &[]),
+        (
+            "controllers that were not added",
+            |it| (it.settings().is_controller, it.quorum.observers) = (true, [1, 2, 9].into()),
+            &["warning not-a-voter: Node 1 is a controller", "warning not-a-voter: Node 9"],
         ),
         ("without replicas", |it| _ = it.fence(4), &["warning broker-down: unregister"]),
         (
@@ -656,19 +697,28 @@ fn groups_without_progress() {
 
 #[test]
 fn groups_that_fall_behind() {
+    fn slow(it: &mut Snapshot) -> &mut Snapshot {
+        it.commit(10, 17).write(700).steadily()
+    }
     run(&[
-        ("slow", |it| _ = it.commit(10, 17).write(700), &["warning lagging-group: 700. Its lag there is 783"]),
-        ("with a manual assignment", |it| _ = it.commit(10, 17).write(700).stop_group(), &["warning lagging-group"]),
-        ("stuck", |it| _ = it.commit(10, 10).write(700), &["warning stuck-group"]),
-        ("a burst after the last commit", |it| _ = it.commit(90, 100).write(700), &[]),
-        ("a few records", |it| _ = it.commit(10, 11).write(5), &[]),
-        ("a rewind", |it| _ = it.commit(90, 10).write(700), &[]),
-        ("a restart", |it| _ = it.commit(10, 17).write(700).see(&[("Stable", "a"), ("Stable", "b")]), &[]),
+        (
+            "slow",
+            |it| _ = slow(it),
+            &["warning lagging-group: by 6 offsets, while producers added 500. Its lag there is 783"],
+        ),
+        ("with a manual assignment", |it| _ = slow(it).stop_group(), &["warning lagging-group"]),
+        ("stuck", |it| _ = it.commit(10, 10).write(700).steadily(), &["warning stuck-group"]),
+        ("a burst after it had caught up", |it| _ = it.commit(97, 104).write(700).steadily(), &[]),
+        ("a few records", |it| _ = it.commit(10, 17).write(14).steadily(), &[]),
+        ("a rewind", |it| _ = it.commit(90, 10).write(700).steadily(), &[]),
+        ("a restart", |it| _ = slow(it).see(&[("Stable", "a"), ("Stable", "b")]), &[]),
+        ("the polls have failed", |it| slow(it).polls.ends.get_mut(&t0()).unwrap()[1..].fill(None), &[]),
         (
             "the rest is in an open transaction",
             |it| {
                 it.transaction("Ongoing", 10).commit(45, 50).later().offsets.get_mut(&t0()).unwrap().high_watermark =
-                    800
+                    800;
+                it.steadily();
             },
             &[],
         ),
@@ -676,19 +726,92 @@ fn groups_that_fall_behind() {
 }
 
 #[test]
-fn a_consumer_that_keeps_pace_is_not_reported_whenever_it_commits() {
-    const RATE: i64 = 1_000;
-    for (interval_s, delay_s) in (5..40).flat_map(|interval_s| [(interval_s, 0), (interval_s, 600)]) {
-        for start_s in 1_000..1_005 {
-            let committed = |time_s: i64| (time_s - time_s % 5 - delay_s) * RATE;
-            let log = |time_s: i64| Offsets { log_start: 0, last_stable: time_s * RATE, high_watermark: time_s * RATE };
-            let (mut snapshot, end_s) = (healthy(), start_s + interval_s);
-            snapshot.commit(committed(start_s), committed(end_s)).interval = Duration::from_secs(interval_s as u64);
-            snapshot.first.offsets.insert(t0(), log(start_s));
-            snapshot.later().offsets.insert(t0(), log(end_s));
-            assert_eq!(check(&snapshot), [], "from {start_s} to {end_s} s, {delay_s} s behind");
+fn findings_have_the_age_of_the_oldest_unread_record() {
+    run(&[
+        ("known", |it| _ = it.commit(40, 40).aged(40, 200_000, false), &["warning stuck-group: has waited 3 min."]),
+        (
+            "estimated",
+            |it| _ = it.commit(40, 40).write(5).stop_group().aged(40, 90_000, true),
+            &["warning stopped-group: By its timestamp, the oldest unread record is about 90 s old."],
+        ),
+        ("only aborted records follow", |it| _ = it.commit(40, 40).aged(40, 0, false), &[]),
+        ("the same without members", |it| _ = it.commit(40, 40).write(5).stop_group().aged(40, 0, false), &[]),
+    ]);
+    assert_eq!(positions_without_age(healthy().commit(40, 40)), [(t0(), 40)]);
+    assert_eq!(positions_without_age(healthy().commit(40, 40).aged(40, 5, false)), []);
+}
+
+/// Watches a consumer as the command does. A record is written each millisecond. The consumer begins `lag` records
+/// behind, reads `percent` of that rate, and commits every `period_ms`, the first time at `phase_ms`.
+fn watched(lag: i64, percent: i64, period_ms: i64, phase_ms: i64) -> Snapshot {
+    const START: i64 = 10_000_000;
+    const STEP_MS: i64 = 250;
+    let committed = |ms: i64| {
+        let commit_ms = ms - (ms - phase_ms).rem_euclid(period_ms);
+        (START - lag + commit_ms * percent / 100).min(START + commit_ms)
+    };
+    let log = |ms: i64| Offsets { log_start: 0, last_stable: START + ms, high_watermark: START + ms };
+    let mut snapshot = healthy();
+    snapshot.commit(committed(0), committed(7000)).first.offsets.insert(t0(), log(0));
+    snapshot.later().offsets.insert(t0(), log(7000));
+    snapshot.polls = Polls::new(&snapshot.first);
+    for ms in (1..=85).map(|step| step * STEP_MS) {
+        if ms <= 7000 || awaits_commit(&snapshot) {
+            snapshot.poll(ms, committed(ms), START + ms);
         }
     }
+    snapshot
+}
+
+#[test]
+fn a_slow_consumer_of_few_records_is_undecided() {
+    let mut snapshot = healthy();
+    snapshot.commit(10, 17).write(14).steadily();
+    assert_eq!((check(&snapshot).len(), undecided_groups(&snapshot)), (0, vec!["g"]));
+}
+
+#[test]
+fn a_slow_consumer_that_commits_rarely_never_passes_as_healthy() {
+    for period_ms in [8000, 15_000, 60_000] {
+        for phase_ms in (0..period_ms).step_by(500) {
+            let snapshot = watched(1_000_000, 50, period_ms, phase_ms);
+            let mentions = check(&snapshot).len() + undecided_groups(&snapshot).len();
+            assert_eq!(mentions, 1, "every {period_ms} ms from {phase_ms}");
+        }
+    }
+}
+
+#[test]
+fn no_verdict_depends_on_the_phase_of_commits() {
+    Seeds::at_least(100).run(|seed| {
+        let mut rng = Rng::from_seed(seed);
+        let mut among = |low: i64, high: i64| low + rng.below((high - low + 1) as u64) as i64;
+        let period_ms = [100, 1000, 5000, 7000, among(50, 7000)][among(0, 4) as usize];
+        let lag = among(20_000, 1_000_000);
+        let consumers: [(i64, i64, &[&str]); 8] = [
+            (0, 100, &[]),
+            (lag, 100, &[]),
+            (lag, 95, &[]),
+            (lag, among(95, 300), &[]),
+            (lag, among(1, 70), &["lagging-group"]),
+            (lag, among(70, 89), &["lagging-group"]),
+            (lag, 89, &["lagging-group"]),
+            (lag, 0, &["stuck-group"]),
+        ];
+        for (lag, percent, expected) in consumers {
+            for phase_ms in [0, 1, among(0, period_ms), among(0, period_ms), among(0, period_ms)] {
+                let snapshot = watched(lag, percent, period_ms, phase_ms);
+                let findings = check(&snapshot);
+                let found = Vec::from_iter(findings.iter().map(|it| it.kind.id()));
+                if found != expected || !undecided_groups(&snapshot).is_empty() {
+                    return Err(format!(
+                        "{found:?} for {lag} behind at {percent} %, every {period_ms} ms from {phase_ms}"
+                    ));
+                }
+            }
+        }
+        Ok(())
+    });
 }
 
 #[test]
@@ -742,7 +865,7 @@ fn kafka_streams_is_stuck_only_after_its_commit_interval() {
 #[test]
 fn a_connector_falls_behind_only_after_its_commit_interval() {
     let mut snapshot = healthy();
-    let views = snapshot.commit(10, 17).write(700).views();
+    let views = snapshot.commit(10, 17).write(700).steadily().views();
     views.iter_mut().for_each(|view| view.members[0].client_id = "connector-consumer-s3-0".into());
     assert_eq!((check(&snapshot).len(), undecided_groups(&snapshot)), (0, vec!["g"]));
     snapshot.interval = Duration::from_secs(70);

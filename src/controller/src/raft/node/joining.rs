@@ -50,7 +50,9 @@ impl RaftNode {
     pub(super) fn join_if_older(&mut self, message: &PeerMessage) -> Result<(), RaftError> {
         let is_older = message.standing == VoterStatus::Member && !self.has_entries();
         if is_older && !self.joining && !self.has(Bug::VotesWithEmptyDisk) {
-            tracing::info!("The quorum already has committed metadata. This voter must catch up before it can vote.");
+            tracing::info!(
+                "The quorum already has committed metadata. This controller does not vote while it catches up."
+            );
             self.joining = true;
             self.entry_log.joining(true)?;
         }
@@ -127,7 +129,8 @@ impl RaftNode {
         if !std::mem::take(&mut self.admitted) {
             return Ok(());
         }
-        tracing::info!("This voter has caught up with the committed metadata, and can now vote.");
+        let role = if self.is_voter() { "can now vote" } else { "is an observer until it is added to the voters" };
+        tracing::info!("This controller has caught up with the committed metadata, and {role}.");
         self.joining = false;
         self.has_new_incarnation = false;
         self.entry_log.joining(false)?;

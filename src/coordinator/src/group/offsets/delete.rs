@@ -1,5 +1,6 @@
 //! OffsetDelete, DeleteGroups, and the offsets of deleted topics.
 
+use super::undelete::write_in_order;
 use super::{OffsetMetadataManager, View};
 use crate::group::api::{DeletedTopic, OffsetDeleteRequest, OffsetDeleteResponse};
 use crate::group::records::offset_commit_tombstone;
@@ -8,7 +9,6 @@ use crate::group::{AppendCompletion, ClassicGroupState, CoordinatorRecord, Group
 use crate::runtime::Replay;
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, ZERO_UUID};
-use ottla_metadata::MetadataImage;
 use ottla_record::generated::group::CoordinatorRecordKey as Key;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -86,10 +86,17 @@ impl OffsetMetadataManager<'_> {
     }
 
     /// Deletes the offsets of deleted topics, and has share groups forget them. An offset of another topic with the
-    /// same name stays.
-    pub(crate) fn topics_deleted(&self, topics: &[DeletedTopic], image: &MetadataImage, cx: &mut GroupCx<'_>) {
+    /// same name stays. Those of topics that can be brought back become kept offsets.
+    pub(crate) fn topics_deleted(&self, topics: &[DeletedTopic], cx: &mut GroupCx<'_>) {
+        self.schedule_review(cx);
+        if topics.is_empty() {
+            return;
+        }
+        if topics.iter().any(|topic| self.survives(topic.topic_id)) {
+            write_in_order(self.keeping_records(topics), AppendCompletion::TopicsDeleted(topics.into()), cx);
+        }
         let mut gone: HashMap<&str, Vec<Uuid>> = HashMap::new();
-        for topic in topics {
+        for topic in topics.iter().filter(|topic| !self.survives(topic.topic_id)) {
             gone.entry(&topic.name).or_default().push(topic.topic_id);
         }
         let mut keys: Vec<_> = self
@@ -106,7 +113,7 @@ impl OffsetMetadataManager<'_> {
         let mut topic_ids: Vec<Uuid> = topics.iter().map(|topic| topic.topic_id).collect();
         topic_ids.sort_unstable();
         let of_share_groups = self.groups.iter_latest().filter_map(|(_, group)| match group {
-            Group::Share(group) => group.forget_topics(&topic_ids, image),
+            Group::Share(group) => group.forget_topics(&topic_ids, self.image),
             _ => None,
         });
         let records = keys.into_iter().map(tombstone).chain(of_share_groups);

@@ -83,6 +83,14 @@ impl OffsetStore {
         self.stable.get(group)?.get(topic)?.get(&partition)?.committed()
     }
 
+    /// The offset at the chosen point.
+    pub(crate) fn at(&self, group: &str, topic: &str, partition: i32, view: View) -> Option<&OffsetAndMetadata> {
+        match view {
+            View::Latest => self.latest(group, topic, partition),
+            View::Committed => self.committed(group, topic, partition),
+        }
+    }
+
     /// Returns the number of a group's offsets, including those whose creation or deletion is still above the high
     /// watermark.
     pub fn count_of_group(&self, group: &str) -> usize {
@@ -133,6 +141,19 @@ impl OffsetStore {
             .get(group)
             .and_then(|topics| topics.get(topic))
             .is_some_and(|partitions| partitions.contains_key(&partition))
+    }
+
+    /// Every (producer id, offset) that open transactions have for a partition.
+    pub(crate) fn open_of_partition(
+        &self,
+        group: &str,
+        topic: &str,
+        partition: i32,
+    ) -> impl Iterator<Item = (i64, &OffsetAndMetadata)> {
+        let producers = self.open.get(group).and_then(|topics| topics.get(topic)?.get(&partition));
+        producers.into_iter().flatten().filter_map(move |producer_id| {
+            Some((*producer_id, self.transactional.get(producer_id)?.get(group)?.get(topic)?.get(&partition)?))
+        })
     }
 
     /// Every (topic, partition) of a group of which an open transaction has an offset.

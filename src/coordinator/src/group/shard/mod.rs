@@ -16,7 +16,7 @@ use super::api::{
 };
 use super::classic::{self, ClassicGroup};
 use super::modern::{Env, Existing, Topics};
-use super::offsets::{OffsetMetadataManager, OffsetStore};
+use super::offsets::{KeptOffsets, OffsetMetadataManager, OffsetStore};
 use super::registry::{Group, GroupRegistry, Registered, match_group};
 use super::streams::Streams;
 use super::{AppendCompletion, CoordinatorRecord, ExpectedMembers, GroupConfig, GroupCx, TimerKey, TimerTask};
@@ -30,6 +30,8 @@ use std::sync::Arc;
 
 /// The delay before fencing a member is retried, if the log rejected the append.
 const FENCE_RETRY_MS: u64 = 500;
+/// The delay before the offsets of kept topics are written again, if the log rejected the append.
+const KEPT_OFFSETS_RETRY_MS: u64 = 1_000;
 
 /// The state of one shard.
 #[derive(Debug)]
@@ -39,6 +41,7 @@ pub struct GroupCoordinator {
     expected: Arc<ExpectedMembers>,
     pub(super) groups: GroupRegistry,
     offsets: OffsetStore,
+    kept: KeptOffsets,
     topics: Topics,
     /// Deleted topics whose offset tombstones the log rejected. They are retried after the next successful append.
     pub(super) undeleted: Vec<DeletedTopic>,
@@ -55,6 +58,7 @@ impl GroupCoordinator {
             expected: Arc::default(),
             groups: GroupRegistry::default(),
             offsets: OffsetStore::default(),
+            kept: KeptOffsets::default(),
             topics: Topics::default(),
             undeleted: Vec::new(),
             last_assigned: None,
@@ -76,7 +80,8 @@ impl GroupCoordinator {
     }
 
     fn offset_manager(&self) -> OffsetMetadataManager<'_> {
-        OffsetMetadataManager { offsets: &self.offsets, groups: &self.groups, config: &self.config }
+        let GroupCoordinator { offsets, kept, topics, groups, config, .. } = self;
+        OffsetMetadataManager { offsets, kept, image: &topics.image, groups, config }
     }
 
     /// Borrows the groups and an operation's context at the same time.
@@ -148,6 +153,7 @@ impl StateMachine for GroupCoordinator {
 
     fn replay_end_transaction_marker(&mut self, offset: i64, producer_id: i64, result: TransactionResult) {
         self.offsets.end_transaction(offset, producer_id, result);
+        self.kept.end_transaction(producer_id, result);
     }
 
     fn on_written(&mut self, completion: &AppendCompletion, last_offset: i64) {
@@ -186,6 +192,11 @@ impl StateMachine for GroupCoordinator {
                 // Each part of a split deletion is rejected separately, so avoid queuing the same topics twice.
                 if matches!(result, Err(WriteFailure::Rejected(_))) && !self.undeleted.ends_with(&topics) {
                     self.undeleted.extend_from_slice(&topics);
+                }
+            }
+            AppendCompletion::KeptOffsets => {
+                if let Err(WriteFailure::Rejected(_)) = result {
+                    cx.schedule(TimerKey::KeptOffsets, KEPT_OFFSETS_RETRY_MS, TimerTask::Expiry);
                 }
             }
             AppendCompletion::Fenced { timer, then } => match (result, then) {
@@ -228,15 +239,20 @@ impl StateMachine for GroupCoordinator {
             env.timers.schedule(TimerKey::RetryTopicDeletion, env.now.mono_ms, TimerTask::Expiry);
         }
         self.offsets.commit(high_watermark);
+        self.kept.commit(high_watermark);
         self.groups.commit(high_watermark);
     }
 
     fn on_timer(&mut self, key: TimerKey, task: TimerTask, cx: &mut GroupCx<'_>) {
         match key {
-            TimerKey::Expiry => self.offset_manager().expire_offsets(cx),
+            TimerKey::Expiry => {
+                self.offset_manager().expire_offsets(cx);
+                self.offset_manager().schedule_review(cx);
+            }
+            TimerKey::KeptOffsets => self.offset_manager().review_kept_offsets(cx),
             TimerKey::RetryTopicDeletion => {
                 let topics = std::mem::take(&mut self.undeleted);
-                self.offset_manager().topics_deleted(&topics, &self.topics.image, cx);
+                self.offset_manager().topics_deleted(&topics, cx);
             }
             TimerKey::Member { group_id, member_id, deadline } => {
                 let (groups, mut env) = self.split(cx);
@@ -272,6 +288,7 @@ impl StateMachine for GroupCoordinator {
             );
         }
         cx.schedule(TimerKey::Expiry, self.config.offsets_retention_check_interval_ms, TimerTask::Expiry);
+        self.offset_manager().schedule_review(cx);
     }
 
     fn on_unloaded(&mut self, cx: &mut GroupCx<'_>) {

@@ -66,6 +66,14 @@ impl GroupCoordinator {
         described
     }
 
+    /// Whether a member has ever joined the group. A commit alone creates a classic group without a protocol type.
+    pub fn has_had_members(&self, group_id: &str) -> bool {
+        self.groups.committed(group_id).is_some_and(|group| match group {
+            Group::Classic(group) => group.protocol_type.as_ref().is_some_and(|it| !it.is_empty()),
+            _ => true,
+        })
+    }
+
     /// Copies a group at the high watermark, for ConsumerGroupDescribe. The caller builds the description from the
     /// copy, so that a large group does not block the shard.
     pub fn describe_consumer_group(&self, group_id: &str) -> Result<Undescribed, ApiError> {

@@ -75,6 +75,8 @@ impl GroupCoordinator {
                 let value = OffsetAndMetadata::from_record(offset, value);
                 self.offsets.put(offset, &key.group, &key.topic, key.partition, Some(value));
             }
+            (Key::KeptOffset(key), None) => self.kept.put(offset, key, None),
+            (Key::KeptOffset(key), Some(Value::KeptOffset(value))) => self.kept.put(offset, key, Some(value)),
             (Key::GroupMetadata(key), value) => {
                 if let Some(Group::Classic(old)) = self.groups.latest(&key.group) {
                     for timer in old.timer_keys() {

@@ -59,6 +59,9 @@ impl GroupCoordinator {
             }
             GroupRequest::CompleteTransaction(marker) => {
                 cx.write_entries(Entries::Marker(marker), Replay::Yes, None);
+                if self.kept.has_transaction(marker.producer.id) {
+                    self.offset_manager().schedule_review(cx);
+                }
                 cx.reply_when_committed(token, GroupResponse::CompleteTransaction(KafkaError::None));
             }
             GroupRequest::OffsetFetchStable(request) => {
@@ -86,7 +89,7 @@ impl GroupCoordinator {
             }
             GroupRequest::TopicsDeleted(topics) => {
                 topics.iter().for_each(|topic| self.topics.forget(topic.topic_id));
-                self.offset_manager().topics_deleted(&topics, &self.topics.image, cx);
+                self.offset_manager().topics_deleted(&topics, cx);
                 cx.reply_when_committed(token, GroupResponse::Done(KafkaError::None));
             }
             GroupRequest::Rebalance(group_id) => {

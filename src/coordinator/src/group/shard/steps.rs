@@ -55,6 +55,7 @@ impl GroupCoordinator {
     pub(super) fn steps_of_timer(&self, key: &TimerKey) -> usize {
         match key {
             TimerKey::Expiry | TimerKey::RetryTopicDeletion => self.steps_of_all(),
+            TimerKey::KeptOffsets => self.kept.len() + self.steps_of_all(),
             TimerKey::Join(group_id)
             | TimerKey::InitialDelay(group_id)
             | TimerKey::Sync(group_id)
@@ -84,6 +85,16 @@ impl GroupCoordinator {
             Some(Group::Consumer(group)) => group.steps(&[], &self.topics),
             Some(Group::Streams(group)) => group.steps(&self.topics),
         }
+    }
+
+    /// Estimates the steps of [`GroupCoordinator::list_groups`], which reads neither topics nor offsets.
+    pub fn steps_of_list(&self) -> usize {
+        let steps_of_state = |group: &Group| match group {
+            Group::Classic(_) | Group::Share(_) => 1,
+            Group::Consumer(group) => 1 + group.members.len(),
+            Group::Streams(group) => 1 + group.members.len(),
+        };
+        self.groups.iter_committed().take(STEPS_LARGE).map(|(_, group)| steps_of_state(group)).sum()
     }
 
     /// Estimates the steps to visit every group and offset of the shard.

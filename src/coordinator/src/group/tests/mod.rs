@@ -15,4 +15,5 @@ mod shares;
 mod simulation;
 mod streams;
 mod strict;
+mod undelete;
 mod writing;

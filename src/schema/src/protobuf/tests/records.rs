@@ -38,11 +38,55 @@ fn values_are_shown_by_protobufs_mapping() {
 }
 
 #[test]
+fn a_record_that_json_cannot_express_is_inexact() {
+    use crate::{Extent, Inexact};
+
+    let schema = proto3("import 'google/protobuf/struct.proto'; message M { M m = 1; google.protobuf.Value v = 2; }");
+    for (payload, expected) in [
+        (&b"\x00\x12\x02\x08\x00"[..], None),
+        (b"\x00\x0a\x02\x18\x01", Some(Inexact::UnknownField)),
+        (b"\x00\x08\x01", Some(Inexact::UnknownField)),
+        (b"\x00\x12\x00", Some(Inexact::DynamicValue)),
+        (b"\x00\x12\x09\x11\0\0\0\0\0\0\xf8\x7f", Some(Inexact::DynamicValue)),
+    ] {
+        let decoded = schema.decode_to(payload, crate::protobuf::Style::Defaults, Extent::ALL).unwrap();
+        assert_eq!(decoded.inexact, expected, "{}", decoded.text);
+    }
+}
+
+#[test]
+fn a_message_is_named_only_if_the_first_one_would_accept_its_json() {
+    let schema = proto3(
+        "message Created { int32 id = 1; } message Cancelled { int32 id = 1; optional string why = 2; }
+         message Paid { int32 cents = 1; } message Empty {}",
+    );
+    for (payload, expected, is_encoded) in [
+        (&b"\x00\x08\x07"[..], r#"{"id":7}"#, true),
+        (b"\x02\x02\x08\x07", r#"{"@type":"Cancelled","id":7}"#, true),
+        (b"\x02\x06", r#"{"@type":"Empty"}"#, true),
+        (b"\x02\x02\x12\x01a", r#"{"id":0,"why":"a"}"#, false),
+        (b"\x02\x04", r#"{"cents":0}"#, false),
+    ] {
+        assert_eq!(schema.decode_as(payload, crate::protobuf::Style::Readable).unwrap(), expected);
+        match schema.encode_readable(None, expected) {
+            Ok(encoded) => assert!(is_encoded && encoded == payload, "{expected}"),
+            Err(why) => assert!(!is_encoded && why.0.ends_with(r#"add "@type": "NAME""#), "{expected}: {why}"),
+        }
+    }
+    let paid = r#"{"cents":7,"@type":"type.googleapis.com/Paid"}"#;
+    assert_eq!(schema.encode_readable(Some("Paid"), paid).unwrap(), b"\x02\x04\x08\x07");
+    let conflict = schema.encode_readable(Some("Created"), paid).unwrap_err();
+    assert_eq!(conflict.0, "its @type is `Paid`, but `Created` is selected");
+    assert!(schema.encode(None, paid).is_err());
+}
+
+#[test]
 fn a_broken_record_is_rejected() {
     let schema = proto3("message M { string s = 1; }");
     for (payload, expected) in [
         (&b""[..], "indexes"),
         (b"\x01", "indexes"),
+        (b"\x0a\x02o1", "the message indexes after the schema id are missing"),
         (b"\x02\x02", "names message 1, where the schema has 1"),
         (b"\x00\x0a\x05a", "in `M`: a value has 5 bytes, 1 are left"),
         (b"\x00\x0a\x01\xff", "`s` is not UTF-8"),

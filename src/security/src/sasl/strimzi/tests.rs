@@ -99,7 +99,7 @@ fn server(provider: &Mock, options: &str) -> Server {
 }
 
 fn user(server: &Server, token: &str) -> Option<String> {
-    server.user_of_token(token, NOW_S * 1000)
+    server.user_of_token(token, NOW_S * 1000, |_| ())
 }
 
 fn until(holds: impl Fn() -> bool) {

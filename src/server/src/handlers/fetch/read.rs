@@ -346,7 +346,7 @@ fn read_one(
             leader_end: view.log.log_end_offset,
         };
         let origin = FetchOrigin { connection: context.connection.number, watch, slot: wanted.slot };
-        wanted.presence = replica.on_follower_fetch(fetch, origin);
+        wanted.presence = replica.on_follower_fetch(fetch, out.log_start_offset, origin);
         let asked_in = view.leader_epoch;
         // The report must describe the segments that were read, and not the result of a later cleaning.
         out.compaction = view.compaction_report();

@@ -77,6 +77,11 @@ impl File for ServedFile {
         self.report_error(read.and_then(|read| read.map(|read| within_file(read, buf)).transpose()))
     }
 
+    /// An error need not be the disk's. If it is, the read that follows reports it.
+    fn cache(&self, offset: u64, len: usize) -> io::Result<()> {
+        self.file.cache(offset, len)
+    }
+
     fn write_vectored_at(&self, _: &[IoSlice<'_>], _: u64) -> io::Result<()> {
         Err(io::ErrorKind::PermissionDenied.into())
     }

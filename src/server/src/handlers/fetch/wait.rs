@@ -20,7 +20,7 @@ pub(super) enum Waited {
     Skipped,
     /// There seem to be enough bytes.
     EnoughBytes,
-    /// The time is over, a replica has another role, or the session is lost.
+    /// The time is over, a replica has another role or news for its follower, or the session is lost.
     MustRespond,
 }
 

@@ -32,7 +32,8 @@ pub(crate) async fn decide_for_broker(
     let Some((exchange, own)) = context.own.as_ref().zip(controller.own()) else {
         return controller.request(request, timeout_ms).await;
     };
-    let Some(ControllerResponse::Decided((result, offset))) = own.inbox.respond(Question::Decide(request)).await else {
+    let Some(ControllerResponse::Decided((result, offset))) = own.inbox.respond(Question::Decide(request), None).await
+    else {
         return Err(ApiError::bare(KafkaError::NotController));
     };
     let mut returned = exchange.returned.lock();
@@ -50,10 +51,12 @@ pub(crate) fn failure_of(result: Result<Response, ApiError>) -> ApiError {
 pub(crate) async fn change_voters(context: &RequestContext, request: VoterRequest) -> ApiError {
     let node = context.node();
     let result = match node.controller.own() {
-        Some(own) if node.config.is_controller_listener(&context.connection.listener) => {
-            own.inbox.change_voters(request).await.unwrap_or(Err(ApiError::new(KafkaError::NotLeaderOrFollower, "")))
-        }
-        _ => node.controller.change_voters(request).await,
+        Some(own) if node.config.is_controller_listener(&context.connection.listener) => own
+            .inbox
+            .change_voters(request, context.requester())
+            .await
+            .unwrap_or(Err(ApiError::new(KafkaError::NotLeaderOrFollower, ""))),
+        _ => node.controller.change_voters(context.sender().as_ref(), request).await,
     };
     // `Errors.NONE.message()`
     result.err().unwrap_or_else(|| ApiError::new(KafkaError::None, "NONE"))

@@ -13,6 +13,7 @@ use ottla_controller::raft::voters::VoterSet;
 use ottla_controller::raft::wire::VoterStatus;
 use ottla_controller::voters::{Quorum, Readiness, ReplicaKey};
 use ottla_controller::wire::{Greeting, QuorumDescription, QuorumReplica};
+use ottla_metadata::audit::Requester;
 use tokio::sync::oneshot;
 
 impl EventLoop {
@@ -20,6 +21,7 @@ impl EventLoop {
     pub(super) fn change_voters(
         &mut self,
         change: VoterChange,
+        requester: Option<&Requester>,
         sender: oneshot::Sender<VoterChanged>,
         now: Now,
     ) -> Result<(), ControllerError> {
@@ -48,7 +50,7 @@ impl EventLoop {
             }
             VoterChange::Update(update) => {
                 let result = match changes.update(quorum, &update, now) {
-                    Ok(Some(new)) => match node.change_voters(&new, now)? {
+                    Ok(Some(new)) => match self.core.change_voters(requester, &new, now)? {
                         Some(_) => Ok(()),
                         None => Err(KafkaError::NotLeaderOrFollower),
                     },
@@ -60,7 +62,7 @@ impl EventLoop {
             }
         };
         let rejected = match new {
-            Ok(new) => match node.change_voters(&new.voters, now)? {
+            Ok(new) => match self.core.change_voters(requester, &new.voters, now)? {
                 Some(offset) => {
                     changes.proposed(offset, quorum.epoch, new.deadline_ms);
                     if new.ack_when_committed {
@@ -109,7 +111,7 @@ impl EventLoop {
             None => (joins && node.has_caught_up(voter.id, voter.directory_id, now)).then(|| voters.with(voter)),
         };
         if let Some(new) = new {
-            node.change_voters(&new, now)?;
+            self.core.change_voters(None, &new, now)?;
         }
         Ok(())
     }

@@ -16,6 +16,7 @@ use crate::errors::error_of;
 use crate::peers::deleted_prefixes;
 use crate::peers::fetch::{self, RangeOf, Session};
 use crate::peers::fetched::{self, FetchedPartition};
+use crate::peers::spare_buffer::SpareBuffer;
 use crate::quorum::failure_detection;
 use crate::replica::blocking::off_worker;
 use crate::replica::{Key, Replica};
@@ -223,6 +224,7 @@ impl Fetcher {
     async fn fetch_on(&mut self, mut connection: Box<Connection>, endpoint: &Endpoint) -> io::Result<()> {
         self.should_reconnect = false;
         let mut is_first = true;
+        let spare = SpareBuffer::default();
         let backoff_max = Duration::from_millis(self.shared.backoff_ms_max);
         loop {
             self.take_changes();
@@ -247,21 +249,30 @@ impl Fetcher {
                 let _ = time::timeout(backoff_max, self.wanted.has_changed()).await;
                 continue;
             }
-            let fetched = self.fetch_once(connection, unthrottled, next, is_first).await?;
+            let fetched = self.fetch_once(connection, unthrottled, next, is_first, &spare).await?;
             let Some((kept, body)) = fetched else { return Ok(()) };
             let response = fetched::Response::decode(&body).map_err(io::Error::other)?;
-            drop(body);
+            // An idle follower keeps no buffer.
+            let body = response.partitions.iter().any(|it| !it.records.is_empty()).then_some(body);
             connection = kept;
             is_first = false;
             self.backoff_ms = 0;
-            if self.session.on_response(&response) {
-                // A replica records only what lies below its log start offset, which the response may raise. The first
-                // call serves the replicas that the response makes busy.
-                self.record_deletions(&response.deletions);
-                self.take_over(&mut connection, response.partitions).await?;
-                self.record_deletions(&response.deletions);
+            self.apply(&mut connection, response).await?;
+            if let Some(body) = body {
+                spare.keep(body, self.shared.replicas.fetch_budget.response_bytes());
             }
         }
+    }
+
+    async fn apply(&mut self, connection: &mut Connection, response: fetched::Response) -> io::Result<()> {
+        if self.session.on_response(&response) {
+            // A replica records only what lies below its log start offset, which the response may raise. The first
+            // call serves the replicas that the response makes busy.
+            self.record_deletions(&response.deletions);
+            self.take_over(connection, response.partitions).await?;
+            self.record_deletions(&response.deletions);
+        }
+        Ok(())
     }
 
     /// Sends one fetch. Returns `None` if it is still waiting at the leader when a replica is added, or when one is due
@@ -272,6 +283,7 @@ impl Fetcher {
         unthrottled: Option<BTreeMap<Key, FetchPosition>>,
         next: Option<Instant>,
         is_first: bool,
+        spare: &SpareBuffer,
     ) -> io::Result<Option<(Box<Connection>, Bytes)>> {
         self.abandoned.check(&mut self.session);
         let own = (self.shared.node_id, self.shared.controller.broker_epoch());
@@ -294,7 +306,7 @@ impl Fetcher {
         }
         let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
         let limit = wait + self.shared.socket_timeout;
-        let mut fetching = fetched::fetch_partitions(connection, &request, limit)?;
+        let mut fetching = fetched::fetch_partitions(connection, &request, limit, spare)?;
         tokio::select! {
             biased;
             response = &mut fetching => return Ok(Some(response?)),

@@ -207,6 +207,16 @@ impl ReplicaManager {
             );
         }
     }
+
+    /// Stops a node whose directories are about to be removed. It closes the logs without sealing them, so
+    /// whatever survives is recovered as after a crash.
+    pub fn abandon(&self) {
+        self.stop_cleaning();
+        self.stop_moving();
+        for replica in self.all() {
+            replica.retire(|partition, _| partition.log_mut().detach_segments());
+        }
+    }
 }
 
 /// The replicas of a node that stops.

@@ -68,6 +68,15 @@ impl ReplicaManager {
         self.update_cleaned(directory, |offsets| partitions.iter().filter_map(|name| offsets.remove(name)).count() > 0)
     }
 
+    /// Adds the entries of logs that return to service.
+    pub(super) fn restore_cleaned(&self, restored: Offsets, directory: usize) {
+        self.update_cleaned_or_warn(directory, |offsets| {
+            let has_changed = !restored.is_empty();
+            offsets.extend(restored.into_iter().map(|(name, offset)| (name, Cleaned { directory, offset })));
+            has_changed
+        });
+    }
+
     /// Moves a partition's entry to the checkpoint of another directory (`alterCheckpointDir`).
     pub(in crate::replica) fn move_cleaned(&self, name: &(String, i32), from: usize, to: usize) {
         self.update_cleaned_or_warn(to, |offsets| {

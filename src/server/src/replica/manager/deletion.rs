@@ -1,22 +1,43 @@
-//! Takes logs out of service permanently: those of deleted topics are removed after a delay, and strays are renamed and
-//! kept. A stray returns to service if its topic id does.
+//! Takes logs out of service permanently: those of deleted topics are kept for `ottla undelete` or removed after a
+//! delay, and strays are renamed and kept. A stray returns to service if its topic id does.
 //!
 //! Runs on the `metadata` thread.
 
-use super::ReplicaManager;
+use super::{Becomes, ReplicaManager};
+use crate::replica::replica::Replica;
 use ottla_base::ids::Uuid;
 use ottla_metadata::changes::LocalPartition;
 use ottla_metadata::image::MetadataImage;
+use ottla_metadata::notes::deletions::Fate;
 use ottla_metadata::removals::Removal;
 use ottla_storage::log::topic_id::read_topic_id;
 use ottla_storage::log::{LogError, StorageError};
 use ottla_storage::log_dirs::names::{DirKind, log_dir_name, suffixed_dir_name};
+use ottla_storage::log_manager::kept::{Closed, KeptLog};
 use ottla_storage::log_manager::removed::RemovedLogs;
 use ottla_storage::log_manager::{ByDirectory, FailedLog, KnownLog, Strays, put_away, strays};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+
+/// A log whose directory has been renamed.
+enum Renamed {
+    /// It is a stray, or is to be removed after this delay in ms.
+    Away(PathBuf, u64),
+    /// It is kept for `ottla undelete`. The replica is that of a log that was open.
+    Kept(KeptLog, Option<Arc<Replica>>),
+}
+
+impl Renamed {
+    /// Drops the delay if the topic has expired or was purged before this broker learned of its deletion.
+    fn hurried_if_erased(self, topic_id: Uuid, image: &MetadataImage) -> Renamed {
+        match self {
+            Renamed::Away(path, _) if matches!(image.fate(topic_id), Fate::Erased) => Renamed::Away(path, 0),
+            other => other,
+        }
+    }
+}
 
 impl ReplicaManager {
     /// Begins to remove the files of what is deleted, without waiting for `file.delete.delay.ms`.
@@ -37,28 +58,33 @@ impl ReplicaManager {
 
     /// Takes replicas out of service permanently. Their logs are removed after a delay, or kept as strays. Checkpoints
     /// are written and synced once for each log directory, however many replicas are deleted.
-    pub(super) fn delete(&self, deletes: &[(Uuid, Arc<str>, i32)], kind: DirKind) {
+    pub(super) fn delete(&self, deletes: &[(Uuid, Arc<str>, i32)], kind: DirKind, image: &MetadataImage) {
         let mut gone = ByDirectory::<BTreeSet<_>>::new();
         let mut renamed = Vec::new();
         for (topic_id, topic, index) in deletes {
-            let Some((directory, result)) = self.rename_deleted(*topic_id, topic, *index, kind) else { continue };
+            // A deletion note proves the deletion, also when it arrives in a snapshot.
+            let kind = if matches!(image.fate(*topic_id), Fate::Unknown) { kind } else { DirKind::Delete };
+            let Some((directory, result)) = self.rename_deleted(*topic_id, topic, *index, kind, image) else {
+                continue;
+            };
             gone.entry(directory).or_default().insert((topic.to_string(), *index));
             if result.is_ok() {
                 // A partial copy must not stay beside a stray, or it could be served in its place.
                 self.remove_found_futures(topic, *index);
             }
             match result {
-                Ok((path, _)) if kind == DirKind::Stray => tracing::warn!(
+                Ok(Renamed::Away(path, _)) if kind == DirKind::Stray => tracing::warn!(
                     "{topic}-{index} is missing in the metadata of the cluster, but no record says that it was \
                      deleted. Its log is no longer served, and is kept as {}. Remove that directory if you deleted the \
                      topic; otherwise check whether the controllers have lost metadata.",
                     path.display()
                 ),
-                Ok(to_remove) => renamed.push(to_remove),
+                Ok(log) => renamed.push(log.hurried_if_erased(*topic_id, image)),
                 Err(error) => {
                     self.has_left_logs.store(true, Ordering::Relaxed);
                     if error.passes() {
-                        self.add_leftover(topic, *index, directory, kind);
+                        let kept_as = self.keeps_until(*topic_id, *index, image).map(|_| *topic_id);
+                        self.add_leftover(topic, *index, directory, kept_as.map_or(Becomes::Away(kind), Becomes::Kept));
                     }
                     tracing::error!(
                         "Cannot rename the log directory of the removed replica {topic}-{index}: {error}. It is no \
@@ -69,21 +95,27 @@ impl ReplicaManager {
             }
         }
         self.settle_gone(&gone);
-        for (path, delay_ms) in renamed {
-            self.effects.remove_dir_later(path, delay_ms);
+        renamed.into_iter().for_each(|log| self.hand_on(log));
+    }
+
+    /// Schedules the removal of a deleted log, or lists it as kept. Precondition: its rename is synced.
+    fn hand_on(&self, log: Renamed) {
+        match log {
+            Renamed::Away(path, delay_ms) => self.effects.remove_dir_later(path, delay_ms),
+            Renamed::Kept(log, unsealed) => self.kept.add(log, unsealed),
         }
     }
 
     /// Takes a replica out of service and renames its directory to `*-delete` or `*-stray`, without a sync. Returns the
-    /// log directory, with the new path and the delay of its removal in ms. `None` if no directory is known to
-    /// belong to the partition.
+    /// log directory with the result. `None` if no directory is known to belong to the partition.
     fn rename_deleted(
         &self,
         topic_id: Uuid,
         topic: &str,
         index: i32,
         kind: DirKind,
-    ) -> Option<(usize, Result<(PathBuf, u64), LogError>)> {
+        image: &MetadataImage,
+    ) -> Option<(usize, Result<Renamed, LogError>)> {
         // The log cannot move to another directory after this.
         self.cancel_move(topic_id, index);
         if kind == DirKind::Delete {
@@ -97,9 +129,15 @@ impl ReplicaManager {
         if let Some(replica) = replica {
             let name = suffixed_dir_name(topic, index, kind, &mut self.rng.lock());
             let directory = self.directories.index_of(replica.directory());
+            if let Some(expires_ms) = self.keeps_until(topic_id, index, image) {
+                return Some((directory, self.keep_open(replica, directory, expires_ms)));
+            }
             let renamed = replica.retire(|partition, _| {
                 let delay_ms = partition.log().config().file_delete_delay_ms;
-                partition.log_mut().remove_replica(topic_id, &name).map(|()| (partition.log().dir(), delay_ms))
+                partition
+                    .log_mut()
+                    .remove_replica(topic_id, &name)
+                    .map(|()| Renamed::Away(partition.log().dir(), delay_ms))
             });
             return Some((directory, renamed));
         }
@@ -117,12 +155,38 @@ impl ReplicaManager {
                 return None;
             }
         }
-        let directory = known.directory;
-        let delay_ms = u64::try_from(self.config.topic_settings.file_delete_delay_ms).unwrap_or(0);
-        Some((
-            directory,
-            self.put_away(topic, index, directory, kind).map(|path| (path, delay_ms)).map_err(LogError::from),
-        ))
+        let kept_as = Some(topic_id).filter(|_| !known.is_new).zip(self.keeps_until(topic_id, index, image));
+        Some((known.directory, self.rename_closed(topic, index, &known, kind, kept_as).map_err(LogError::from)))
+    }
+
+    fn keep_open(&self, replica: Arc<Replica>, directory: usize, expires_ms: i64) -> Result<Renamed, LogError> {
+        let (topic, index) = (&*replica.topic, replica.index);
+        let cleaned_offset = self.cleaner.cleaned_up_to(topic, index);
+        let closed = replica.retire(|partition, _| Closed::of_open(partition.log(), cleaned_offset, expires_ms));
+        let closed = self.doubt_if_recreated(closed, topic, index);
+        let log = replica.retire(|partition, _| {
+            KeptLog::of_open(&*self.storage, partition.log_mut(), (topic, index), replica.topic_id, directory, closed)
+        })?;
+        Ok(Renamed::Kept(log, Some(replica)))
+    }
+
+    /// Renames a log that is not open. `kept_as` is its topic id and expiry, if it is to be kept for `ottla undelete`.
+    fn rename_closed(
+        &self,
+        topic: &str,
+        index: i32,
+        known: &KnownLog,
+        kind: DirKind,
+        kept_as: Option<(Uuid, i64)>,
+    ) -> Result<Renamed, StorageError> {
+        let Some((topic_id, expires_ms)) = kept_as else {
+            let delay_ms = u64::try_from(self.config.topic_settings.file_delete_delay_ms).unwrap_or(0);
+            return self.put_away(topic, index, known.directory, kind).map(|path| Renamed::Away(path, delay_ms));
+        };
+        let closed = Closed::of_known(known, self.cleaner.cleaned_up_to(topic, index), expires_ms);
+        let (dir, closed) = (self.directories.path(known.directory), self.doubt_if_recreated(closed, topic, index));
+        let log = KeptLog::of_closed(&*self.storage, dir, (topic, index), topic_id, known.directory, closed)?;
+        Ok(Renamed::Kept(log, None))
     }
 
     /// Renames the log of a partition that is not open.
@@ -164,13 +228,15 @@ impl ReplicaManager {
         let mut gone = ByDirectory::<BTreeSet<_>>::new();
         let mut renamed = Vec::new();
         let found = self.found.lock().clone();
-        for (name, known) in found {
+        for (name, known) in found.into_iter().filter(|((topic, _), _)| removed.may_contain(topic)) {
             let mut copies = self.duplicates.lock().get(&name).cloned().unwrap_or_else(|| vec![known]);
             let count = copies.len();
             copies.retain(|copy| {
-                let Some(path) = self.rename_if_removed(&removed, &name, copy.directory) else { return true };
+                // It is not known which of several copies is the current one.
+                let copy = KnownLog { was_missing: known.was_missing || count > 1, ..*copy };
+                let Some(log) = self.rename_if_removed(&removed, &name, &copy, image) else { return true };
                 gone.entry(copy.directory).or_default().insert(name.clone());
-                renamed.push(path);
+                renamed.push(log);
                 false
             });
             if copies.len() == count {
@@ -189,25 +255,37 @@ impl ReplicaManager {
             }
         }
         self.settle_gone(&gone);
-        let delay_ms = u64::try_from(self.config.topic_settings.file_delete_delay_ms).unwrap_or(0);
-        renamed.into_iter().for_each(|path| self.effects.remove_dir_later(path, delay_ms));
+        renamed.into_iter().for_each(|log| self.hand_on(log));
     }
 
-    /// Renames a log that is not open to `*-delete` if it is among `removed`, and returns its new path.
-    fn rename_if_removed(&self, removed: &RemovedLogs, name: &(String, i32), directory: usize) -> Option<PathBuf> {
-        let path = self.directories.path(directory).join(log_dir_name(&name.0, name.1));
+    /// Renames a log that is not open to `*-delete` if it is among `removed`.
+    fn rename_if_removed(
+        &self,
+        removed: &RemovedLogs,
+        name: &(String, i32),
+        known: &KnownLog,
+        image: &MetadataImage,
+    ) -> Option<Renamed> {
+        let path = self.directories.path(known.directory).join(log_dir_name(&name.0, name.1));
         if !removed.contains(&*self.storage, &path, name.1) {
             return None;
         }
-        let renamed = self.put_away(&name.0, name.1, directory, DirKind::Delete);
+        let topic_id = read_topic_id(&*self.storage, &path)?;
+        let kept_as = Some(topic_id).zip(self.keeps_until(topic_id, name.1, image));
+        let renamed = self.rename_closed(&name.0, name.1, known, DirKind::Delete, kept_as);
         match &renamed {
-            Ok(_) => tracing::info!("Deleting {}, because this replica was removed before startup", path.display()),
+            Ok(Renamed::Kept(log, _)) => {
+                tracing::info!("Keeping {} as {}, because its topic was deleted", path.display(), log.path.display())
+            }
+            Ok(Renamed::Away(..)) => {
+                tracing::info!("Deleting {}, because this replica was removed before startup", path.display())
+            }
             Err(error) => tracing::warn!(
                 "Cannot delete the log of a replica that was removed before startup: {error}. It is treated as a \
                  stray, and keeps using disk space. Check the disk and its permissions."
             ),
         }
-        renamed.ok()
+        renamed.ok().map(|log| log.hurried_if_erased(topic_id, image))
     }
 
     /// Renames the logs that belong to no topic to `*-stray`, and keeps them (`LogManager`; KAFKA-16234). This is
@@ -225,7 +303,7 @@ impl ReplicaManager {
             let renamed = match self.is_open_in_other_case(&topic, partition, known.directory) {
                 Ok(false) => self.rename_stray(&topic, partition, known.directory).inspect_err(|error| {
                     if error.passes() {
-                        self.add_leftover(&topic, partition, known.directory, DirKind::Stray);
+                        self.add_leftover(&topic, partition, known.directory, Becomes::Away(DirKind::Stray));
                     }
                 }),
                 other => other.map(drop),

@@ -9,7 +9,7 @@ use ottla_storage::log::moving::{FutureLog, MoveError, retract};
 use ottla_storage::log::{Log, LogError, OpenParams, TailCache};
 use ottla_storage::log_dirs::names::{DirKind, log_dir_name, suffixed_dir_name};
 use ottla_storage::log_manager::FoundFuture;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -23,13 +23,14 @@ impl ReplicaManager {
     }
 
     /// AlterReplicaLogDirs: moves a replica to the log directory at `path`, or records where to create it.
+    /// Returns the directory that the replica was in or was moving to, if that is another one.
     pub(crate) fn alter_log_dir(
         self: &Arc<Self>,
         topic: &str,
         index: i32,
         path: &str,
         image: &MetadataImage,
-    ) -> Result<(), KafkaError> {
+    ) -> Result<Option<PathBuf>, KafkaError> {
         let _one = self.moves.altering.lock();
         // The suffix consists of a dot, 32 digits and `-future`.
         if log_dir_name(topic, index).len() + 40 > NAME_MAX {
@@ -54,11 +55,13 @@ impl ReplicaManager {
             return Err(if unknown { KafkaError::UnknownTopicOrPartition } else { KafkaError::ReplicaNotAvailable });
         };
         let under_way = self.moves.moves.lock().get(&(replica.topic_id, index)).map(|m| m.target);
+        let before = under_way.unwrap_or_else(|| dirs.index_of(replica.directory()));
+        let before = (before != target).then(|| dirs.path(before).to_owned());
         if under_way.is_some_and(|directory| directory != target) {
             self.cancel_move(replica.topic_id, index);
         }
         if dirs.index_of(replica.directory()) == target || under_way == Some(target) {
-            return Ok(());
+            return Ok(before);
         }
         if (0..dirs.all().len()).any(|at| dirs.is_offline(at)) {
             // An inaccessible directory may already have a future log of this partition.
@@ -70,7 +73,7 @@ impl ReplicaManager {
         let new = || suffixed_dir_name(topic, index, DirKind::Future, &mut self.rng.lock());
         let future =
             left.unwrap_or_else(|| FoundFuture { directory: target, path: dirs.path(target).join(new()), clean: true });
-        self.begin_move(&replica, future)
+        self.begin_move(&replica, future).map(|()| before)
     }
 
     /// Resumes a move that was under way when the node stopped.

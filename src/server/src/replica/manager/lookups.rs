@@ -7,11 +7,15 @@ use crate::replica::Replica;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::work_memory::{self, Denied};
 use ottla_storage::log::{LogSnapshot, ReadError};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
 /// The concurrent lookups in one log directory. It is Kafka's default for `num.io.threads`.
 const TURNS: usize = 8;
+/// How long a job with many lookups keeps its turn. After that, other requests get theirs, and the work for a client
+/// that has disconnected ends.
+const TURN_MS: u64 = 20;
 
 pub(super) fn turns(directories: usize) -> Vec<Arc<Semaphore>> {
     (0..directories).map(|_| Arc::new(Semaphore::new(TURNS))).collect()
@@ -27,6 +31,51 @@ impl ReplicaManager {
     ) -> Result<T, ApiError> {
         let of_thread = Arc::clone(replica);
         let found = self.in_turn(replica, move || of_thread.read_log(&log, read)).await?;
+        self.reported(replica, found)
+    }
+
+    /// Runs each lookup as [`ReplicaManager::look_up`] does, but in one job for each directory. The results are in the
+    /// same order.
+    pub(crate) async fn look_up_all<T, R>(
+        self: &Arc<Self>,
+        lookups: Vec<(Arc<Replica>, Arc<LogSnapshot>, R)>,
+    ) -> Vec<Result<T, ApiError>>
+    where
+        T: Send + 'static,
+        R: FnMut(&LogSnapshot) -> Result<T, ReadError> + Send + 'static,
+    {
+        let mut results = Vec::from_iter(lookups.iter().map(|_| Err(stopping())));
+        let mut by_directory = BTreeMap::<_, VecDeque<_>>::new();
+        for (at, (replica, log, read)) in lookups.into_iter().enumerate() {
+            by_directory.entry(replica.directory()).or_default().push_back((at, replica, log, read));
+        }
+        for mut queue in by_directory.into_values() {
+            while let Some(first) = queue.front().map(|(_, replica, ..)| Arc::clone(replica)) {
+                let clock = Arc::clone(&self.clock);
+                let job = move || {
+                    let end_ms = clock.now().mono_ms + TURN_MS;
+                    let mut done = Vec::new();
+                    while let Some((at, replica, log, read)) = queue.pop_front() {
+                        // A batch that does not fit into memory fails only its own lookup.
+                        let found = work_memory::for_request(|| replica.read_log(&log, read));
+                        done.push((at, replica, found));
+                        if clock.now().mono_ms >= end_ms {
+                            break;
+                        }
+                    }
+                    (done, queue)
+                };
+                let Ok((done, rest)) = self.in_turn(&first, job).await else { break };
+                queue = rest;
+                for (at, replica, found) in done {
+                    results[at] = found.map_err(denial).and_then(|found| self.reported(&replica, found));
+                }
+            }
+        }
+        results
+    }
+
+    fn reported<T>(self: &Arc<Self>, replica: &Arc<Replica>, found: Result<T, ReadError>) -> Result<T, ApiError> {
         found.map_err(|error| ApiError::bare(self.report_read(replica, &error)))
     }
 
@@ -46,13 +95,19 @@ impl ReplicaManager {
             ottla_record::compression::drop_spare_context();
             result
         });
-        // The pool is gone only at shutdown.
-        working.await.map_err(|_| ApiError::bare(KafkaError::NotLeaderOrFollower))?.map_err(|denied| {
-            let error = match denied {
-                Denied::TooLarge { .. } => KafkaError::MessageTooLarge,
-                Denied::Busy => KafkaError::RequestTimedOut,
-            };
-            ApiError::new(error, format!("a batch cannot be searched: {denied}"))
-        })
+        working.await.map_err(|_| stopping())?.map_err(denial)
     }
+}
+
+/// The error for a job that did not run. The pool is gone only at shutdown.
+fn stopping() -> ApiError {
+    ApiError::bare(KafkaError::NotLeaderOrFollower)
+}
+
+fn denial(denied: Denied) -> ApiError {
+    let error = match denied {
+        Denied::TooLarge { .. } => KafkaError::MessageTooLarge,
+        Denied::Busy => KafkaError::RequestTimedOut,
+    };
+    ApiError::new(error, format!("a batch cannot be searched: {denied}"))
 }

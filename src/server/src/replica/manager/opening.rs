@@ -96,7 +96,8 @@ impl ReplicaManager {
         config: &LogConfig,
         image: &MetadataImage,
     ) -> Result<Log, LogError> {
-        self.check_servable(change, known, image).inspect_err(|error| self.report_open(known.directory, error))?;
+        let prepared = self.check_servable(change, known, image).and_then(|()| self.adopt_kept(change, known, image));
+        prepared.inspect_err(|error| self.report_open(known.directory, error))?;
         loop {
             let set_aside = |known: &KnownLog| {
                 self.set_aside(&change.topic, change.index, known.directory)?;

@@ -5,6 +5,8 @@
 
 use super::ReplicaManager;
 use crate::replica::Replica;
+use crate::telemetry::audit;
+use ottla_metadata::audit::{Entry, PartitionOf, Requester};
 use ottla_replication::partition::FetchPosition;
 use ottla_storage::log::repair::Replacement;
 use ottla_storage::log::{LogError, LostOffsets};
@@ -50,6 +52,7 @@ impl ReplicaManager {
         self: &Arc<Self>,
         replica: &Arc<Replica>,
         offsets: &[Range<i64>],
+        requester: Option<&Requester>,
     ) -> Result<(), LogError> {
         let before = Arc::clone(&replica.view().log.lost);
         let accepted = offsets.iter().try_for_each(|offsets| self.give_up(replica, offsets));
@@ -62,6 +65,9 @@ impl ReplicaManager {
                 replica.topic,
                 replica.index
             );
+            let mut entry = Entry::new(requester);
+            entry.add(format_args!("gave up offsets {given_up} of {}", PartitionOf(&replica.topic, replica.index)));
+            audit::log(&entry);
             self.checkpoint_log_starts();
         }
         replica.with_partition(|partition, _| partition.retry_repair());

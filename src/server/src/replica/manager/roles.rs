@@ -34,7 +34,7 @@ impl ReplicaManager {
                 );
             }
         }
-        self.delete(&local.deletes, local.fate_of_deletes());
+        self.delete(&local.deletes, local.fate_of_deletes(), image);
         if !self.has_applied_first_image.load(Ordering::Relaxed) {
             for change in local.leaders.iter().chain(&local.followers) {
                 self.pass_over_obsolete_copies(change);
@@ -42,6 +42,7 @@ impl ReplicaManager {
                 self.restore_stray(change);
             }
         }
+        self.claim_kept(local.leaders.iter().chain(&local.followers), image);
         let (known, new): (Vec<_>, Vec<_>) = local
             .leaders
             .iter()
@@ -141,7 +142,7 @@ impl ReplicaManager {
             isr: change.partition.isr.clone(),
             replicas: change.partition.replicas.clone(),
         };
-        if let Err(error) = replica.lead(&leadership) {
+        if let Err(error) = replica.lead(&leadership, image.inheritance(change.topic_id, change.index).as_ref()) {
             self.fail(&replica, &error);
             if let Some(error) = error.storage() {
                 self.directory_failed(self.directories.index_of(replica.directory()), error);

@@ -6,7 +6,7 @@ use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC, is_internal_topic};
 use ottla_config::releases::{TopicRules, is_in_older_release};
 use ottla_config::topic::{self, TopicOverrides};
 use ottla_config::{BrokerConfig, TopicSettings, keys};
-use ottla_metadata::image::MetadataImage;
+use ottla_metadata::image::{Configs, MetadataImage};
 use ottla_storage::remote_log::metadata_topic;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -15,8 +15,12 @@ impl ReplicaManager {
     /// Resolves a topic's settings. An override that does not parse (it was written by something else) is ignored
     /// with a warning rather than taking the topic out of service.
     pub fn settings(&self, topic: &str, image: &MetadataImage) -> TopicSettings {
+        self.settings_with(topic, image.topic_configs(topic))
+    }
+
+    pub(super) fn settings_with(&self, topic: &str, configs: Option<&Configs>) -> TopicSettings {
         let mut overrides: TopicOverrides =
-            image.topic_configs(topic).into_iter().flatten().map(|(k, v)| (k.clone(), v.clone())).collect();
+            configs.into_iter().flatten().map(|(k, v)| (k.clone(), v.clone())).collect();
         metadata_topic::pin(topic, &mut overrides);
         let defaults = self.defaults.read();
         let mut settings = match TopicSettings::resolve(&overrides, &defaults) {

@@ -63,6 +63,7 @@ macro_rules! forward_to_disk {
 }
 
 mod compaction;
+mod kept;
 mod outdated;
 mod scale;
 
@@ -665,6 +666,19 @@ fn a_log_that_was_closed_cleanly_and_cannot_be_opened_is_still_clean() {
     disk.set_descriptors(None);
     node.manager.shut_down(1);
     assert!(disk.exists(Path::new("/a/.kafka_cleanshutdown")));
+}
+
+#[test]
+fn abandoned_logs_are_neither_sealed_nor_marked_as_clean() {
+    let stop_with = |stop: fn(&ReplicaManager)| {
+        let (disk, node, replica) = start_leader(&[], 3);
+        stop(&node.manager);
+        let dir = Path::new(DIRS[node.manager.directories.index_of(replica.directory())]);
+        let has_snapshot = disk.read_dir(&dir.join("t-0")).unwrap().iter().any(|it| it.name.ends_with(".snapshot"));
+        [has_snapshot, disk.exists(&dir.join(".kafka_cleanshutdown"))]
+    };
+    assert_eq!(stop_with(|manager| manager.shut_down(1)), [true, true]);
+    assert_eq!(stop_with(ReplicaManager::abandon), [false, false]);
 }
 
 #[test]

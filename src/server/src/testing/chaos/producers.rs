@@ -74,7 +74,7 @@ impl UnderChaos<'_> {
 
     pub(crate) async fn before_end_txn(self, transactional_id: &str) {
         let transactions = &self.context.node().transactions;
-        let Ok(transaction) = transactions.describe(transactional_id).await else { return };
+        let Ok(transaction) = transactions.shards.reader().describe(transactional_id).await else { return };
         let Some(mut attempt) = self.attempt(Trigger::EndTransaction, transactional_id) else { return };
         while let Some(action) = attempt.next_action() {
             let outcome = match action {

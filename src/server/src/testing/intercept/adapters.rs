@@ -8,6 +8,7 @@ use ottla_protocol::messages::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, ListOffsetsRequest, ListOffsetsResponse,
     MetadataRequest, MetadataResponse, ProduceRequest, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
 };
+use ottla_protocol::unread_age;
 use std::any::Any;
 use std::collections::BTreeMap;
 
@@ -51,7 +52,9 @@ fn list_offsets(request: &ListOffsetsRequest) -> Option<OnResponse> {
     let request = request.clone();
     then(move |context, response: &mut ListOffsetsResponse| {
         for (asked, topic) in request.topics.iter().filter(|it| !it.partitions.is_empty()).zip(&response.topics) {
-            let timestamps = asked.partitions.iter().map(|it| (it.partition_index, it.timestamp));
+            // A query for the age of unread records returns no offset from which a client would read.
+            let lookups = asked.partitions.iter().filter(|it| unread_age::offset_of(it).is_none());
+            let timestamps = lookups.map(|it| (it.partition_index, it.timestamp));
             let timestamps = BTreeMap::from_iter(timestamps);
             for found in topic.partitions.iter().filter(|it| it.error_code == 0 && it.offset >= 0) {
                 let (index, offset) = (found.partition_index, found.offset);

@@ -4,6 +4,7 @@
 
 use super::{AppendInfo, Stage, StagedBatch};
 use crate::log::error::{AppendError, StorageError};
+use crate::log::files::lock;
 use crate::log::flush::FlushScope;
 use crate::log::segment::Segment;
 use crate::log::tail::{Contents, TailBatch};
@@ -52,6 +53,7 @@ impl Log {
         let segment = self.active_segment()?;
         self.assign_epochs(stage.batches.iter().map(|b| &b.header));
         self.open_files_for(stage, &segment)?;
+        segment.keep_times_at_opening();
         let start = self.active.size;
         let mut headers = SmallVec::<[[u8; RECORD_BATCH_OVERHEAD]; 8]>::new();
         for batch in stage.batches.iter().filter(|b| !b.has_header()) {
@@ -68,6 +70,8 @@ impl Log {
         segment.set_written(now);
         self.active.first_written_ms.get_or_insert(now.wall_ms);
         self.cache_batches(stage, &headers, segment.base_offset, start);
+        let has_transaction = stage.batches.iter().any(|it| it.header.is_transactional() || it.header.is_control());
+        lock(&self.unread).on_append(self.log_end_offset..stage.end_offset, has_transaction, now.wall_ms);
         self.log_end_offset = stage.end_offset;
         self.snapshot = None;
         let ended = self.producers.commit(&stage.pending, stage.end_offset, now.wall_ms);

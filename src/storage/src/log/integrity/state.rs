@@ -16,6 +16,7 @@ use crate::log::error::{Impact, LogError, ReadError, StorageError};
 use crate::log::files::{CLEANED_SUFFIX, DELETED_SUFFIX, LOG_SUFFIX, SWAP_SUFFIX, file_name, offset_of_name};
 use crate::log::segment::Segment;
 use ottla_base::clock::Now;
+use ottla_metadata::log_report::{EPOCHS_MAX, LogEnd};
 use ottla_record::batch::BatchHeader;
 use std::ops::Range;
 use std::sync::Arc;
@@ -75,6 +76,21 @@ impl Integrity {
 }
 
 impl Log {
+    /// Describes the end of the log for a comparison with other replicas.
+    pub fn reported_end(&self) -> LogEnd {
+        let offset = self.log_end_offset;
+        let entries = self.epochs.entries();
+        let with_records = &entries[..entries.partition_point(|entry| entry.start_offset < offset)];
+        let last = &with_records[with_records.len().saturating_sub(EPOCHS_MAX)..];
+        LogEnd {
+            offset,
+            epochs: last.iter().map(|entry| (entry.epoch, entry.start_offset)).collect(),
+            committed: self.high_watermark,
+            uncommitted: offset,
+            in_sync_epoch: self.in_sync_epoch(),
+        }
+    }
+
     /// Returns the lost offsets between the log's start and its end.
     pub fn lost(&self) -> &LostOffsets {
         &self.integrity.lost

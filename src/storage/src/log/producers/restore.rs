@@ -192,6 +192,6 @@ impl ProducerStateManager {
 
     /// Returns the batch of its producer's window that `header` repeats.
     pub(crate) fn find_duplicate(&self, header: &BatchHeader) -> Option<BatchMetadata> {
-        self.producers.get(&header.producer_id)?.find_duplicate(header)
+        self.producers.get(&header.producer_id)?.find_duplicate(header, self.inherited_end)
     }
 }

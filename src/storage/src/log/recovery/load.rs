@@ -82,6 +82,7 @@ impl Log {
             integrity: Integrity::default(),
             producers: loaded.producers,
             tail: Arc::default(),
+            unread: Arc::default(),
             cache: params.cache.clone(),
             snapshot: None,
             effects: Vec::new(),

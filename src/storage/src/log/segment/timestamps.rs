@@ -71,8 +71,16 @@ impl Segment {
 
     /// Returns the largest record timestamp, else when the file was last written.
     pub(crate) fn largest_timestamp(&self) -> Result<i64, StorageError> {
-        let max = self.max_timestamp()?.timestamp;
-        Ok(if max >= 0 { max } else { self.modified_ms.load(Ordering::Relaxed) })
+        Ok(self.or_modified(self.max_timestamp()?.timestamp))
+    }
+
+    /// As [`Segment::largest_timestamp`], if that needs neither the disk nor a wait for someone who uses it.
+    pub(crate) fn cached_largest_timestamp(&self) -> Option<i64> {
+        Some(self.or_modified(self.indexes.try_lock().ok()?.max_timestamp?.timestamp))
+    }
+
+    fn or_modified(&self, timestamp: i64) -> i64 {
+        if timestamp >= 0 { timestamp } else { self.modified_ms.load(Ordering::Relaxed) }
     }
 
     /// Returns the time from which retention and the compaction lag are measured, which is normally the largest
@@ -83,6 +91,28 @@ impl Segment {
         let largest = self.largest_timestamp()?;
         let written = self.written();
         Ok(largest.saturating_add(written.ahead_ms).min(largest.max(written.wall_ms)))
+    }
+
+    /// Returns the time of the last write and the largest timestamp, as they were before this process first appended.
+    pub(crate) fn times_at_opening(&self) -> Result<(i64, i64), StorageError> {
+        let present = (self.modified_ms(), self.max_timestamp()?.timestamp);
+        Ok(self.times_at_opening.get().copied().unwrap_or(present))
+    }
+
+    /// Call this before each append. Precondition: the largest timestamp has been loaded.
+    pub(crate) fn keep_times_at_opening(&self) {
+        let largest = || lock(&self.indexes).max_timestamp.map_or(-1, |it| it.timestamp);
+        self.times_at_opening.get_or_init(|| (self.modified_ms(), largest()));
+    }
+
+    /// Returns the largest indexed timestamp up to `offset`, or else that of the first batch.
+    pub(crate) fn timestamp_before(&self, offset: i64) -> Result<i64, ReadError> {
+        let before = |e: &[u8; 12]| self.base_offset + i64::from(TimeEntry::decode(e).relative_offset) <= offset;
+        let search = lock(&self.indexes).time.search(&self.files, before);
+        match search.and_then(|search| search.finish(before)).map_err(|e| self.error(e))? {
+            Some(entry) => Ok(TimeEntry::decode(&entry).timestamp),
+            None => Ok(self.scan(0, self.size())?.next_intact()?.map_or(-1, |batch| batch.header.max_timestamp)),
+        }
     }
 
     /// Returns where to start looking for records at or after `timestamp`.

@@ -9,6 +9,9 @@ use crate::log::reader::out_of_memory;
 use ottla_base::work_memory::Denied;
 use ottla_record::batch::{BatchError, BatchHeader, RecordStream, legacy};
 
+/// The most segments that [`LogSnapshot::is_known_to_end_before`] looks at, because its caller must not be held up.
+const SEGMENTS_MAX: usize = 64;
+
 /// An offset that was looked up by its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimestampAndOffset {
@@ -35,6 +38,16 @@ impl LogSnapshot {
     #[cfg(test)]
     pub(crate) fn latest(&self) -> TimestampAndOffset {
         TimestampAndOffset { timestamp: -1, offset: self.log_end_offset, leader_epoch: self.epochs.latest_epoch() }
+    }
+
+    /// Whether it is known without the disk that [`LogSnapshot::offset_for_timestamp`] returns `None`.
+    pub fn is_known_to_end_before(&self, timestamp: i64) -> bool {
+        let is_earlier = |index: usize| {
+            self.size_of(index) == 0 || self.segments[index].cached_largest_timestamp().is_some_and(|it| it < timestamp)
+        };
+        self.segments.len() <= SEGMENTS_MAX
+            && (0..self.segments.len()).rev().all(is_earlier)
+            && self.first_lost(self.local_start_offset..self.log_end_offset).is_none()
     }
 
     /// Returns the first record at or after `timestamp` (ListOffsets with a time). `None` when there is none.

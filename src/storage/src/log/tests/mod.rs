@@ -3,15 +3,18 @@
 //! Reading order
 //! - `operations` and `overflow`: the public methods, and offsets at the end of their range.
 //! - `crash`, `restart` and `moving`: what survives a kill or a power failure.
+//! - `deleted`: what DeleteRecords writes, and when.
 //! - `syncs`: failed syncs, and files that stay open for their sync.
 //! - `false_alarms`: a kill never looks like corruption.
 //! - `gaps`: which gaps between offsets survive a crash.
 //! - `corruption` and `loss`: corrupt bytes and missing files.
 //! - `memory` and `scale`: the resources that a log uses.
+//! - `unread`: the age of the oldest unread record.
 //! - `interop`: exchanges directories with Apache Kafka.
 
 pub(super) mod corruption;
 mod crash;
+mod deleted;
 mod false_alarms;
 mod gaps;
 mod interop;
@@ -23,6 +26,7 @@ mod overflow;
 mod restart;
 mod scale;
 mod syncs;
+mod unread;
 
 use super::{AppendBatch, Log, LogConfig, OpenParams};
 use bytes::Bytes;

@@ -404,6 +404,7 @@ fn offsets_are_found_by_time() {
         let mut log = open(&dir, small_segments(), OpenParams::default());
         assert_eq!(log.snapshot().max_timestamp_offset().unwrap(), None);
         assert_eq!(log.snapshot().offset_for_timestamp(0).unwrap(), None);
+        assert!(log.snapshot().is_known_to_end_before(0));
         for i in 0..100 {
             append(&mut log, batch(2, 50, 1000 + i * 10));
         }
@@ -420,10 +421,22 @@ fn offsets_are_found_by_time() {
         assert_eq!(at(1505), Some((102, 1510)));
         assert_eq!(at(1991), Some((199, 1991)));
         assert_eq!(at(1992), None);
+        assert_eq!([0, 1991, 1992].map(|timestamp| view.is_known_to_end_before(timestamp)), [false, false, true]);
         let max = view.max_timestamp_offset().unwrap().unwrap();
         assert_eq!((max.offset, max.timestamp, max.leader_epoch), (199, 1991, Some(EPOCH)));
         assert_eq!(view.latest().offset, 201);
     }
+}
+
+#[test]
+fn a_log_with_lost_offsets_is_always_searched() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open(&dir, small_segments(), OpenParams::default());
+    append(&mut log, batch(2, 50, 1000));
+    append(&mut log, batch(2, 50, 2000));
+    assert!(log.snapshot().is_known_to_end_before(3000));
+    assert!(log.note_lost(2..4));
+    assert!(!log.snapshot().is_known_to_end_before(3000));
 }
 
 #[test]

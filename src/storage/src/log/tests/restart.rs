@@ -473,6 +473,19 @@ fn retries_are_recognised_however_much_lies_between_and_after_their_batches() {
 }
 
 #[test]
+fn an_undeleted_log_recognises_the_retries_of_all_batches_in_flight() {
+    let mut node = Node::new(LogConfig::default());
+    (0..7).for_each(|sequence| _ = node.append(&producer_batch(7, 0, sequence, 1)).unwrap());
+    let mut node = node.restart(Stop::Clean, |_| {});
+    node.log.set_inherited_end(7);
+    for sequence in 2..7 {
+        let again = node.append(&producer_batch(7, 0, sequence, 1)).unwrap();
+        assert_eq!((again.duplicate, again.first_offset), (true, sequence.into()));
+    }
+    assert_eq!(node.append(&producer_batch(7, 0, 0, 1)).unwrap().first_offset, 7, "a client may start again");
+}
+
+#[test]
 fn a_retry_that_needs_a_long_search_gets_a_retriable_error() {
     let mut node = Node::new(LogConfig::default());
     node.append(&producer_batch(7, 0, 0, 1)).unwrap();

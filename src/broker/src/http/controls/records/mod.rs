@@ -1,13 +1,15 @@
 //! `/control/records`: waits for the committed records of a topic, and returns them. It changes nothing, and holds no
-//! lock. Its requests are the node's own, so they get no faults and appear in no report.
+//! lock. Its requests are the node's own, so they get no faults. The record activity shows the test as a reader.
 //!
 //! A missing topic counts as empty. Without `count`, the call waits only until acknowledged writes and commits are
-//! readable, and for a transaction from before the start that hides later records. Reading from a start's unknown
-//! offset fails with status 409. `json` is a string, so that the caller's parser rounds no number.
+//! readable. With or without it, the call waits for an open transaction that hides such records. Reading from a start's
+//! unknown offset fails with status 409. `json` is a string, so that the caller's parser rounds no number.
 //!
 //! Invariant: a wait holds no records, and so no allowance. It only counts them, and reads them again once it has
 //! enough, unless they have all arrived in its last round.
 
+pub(super) mod dead_letters;
+mod hidden;
 mod logs;
 mod query;
 mod timeout;
@@ -15,11 +17,13 @@ mod timeout;
 use self::query::Query;
 use self::timeout::Progress;
 use super::{start, wait};
+use crate::http::serializer::Subjects;
 use crate::http::ui::{Allowances, Committed};
-use crate::http::{HttpResult, Rejection, User};
+use crate::http::{HttpResult, Rejection, User, serializer};
 use bytes::Bytes;
 use hyper::StatusCode;
 use ottla_base::ids::Uuid;
+use ottla_diagnostics::activity::Place;
 use ottla_metadata::TopicImage;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_net::time::{self, Instant};
@@ -27,6 +31,7 @@ use ottla_replication::broker_lifecycle::Phase;
 use ottla_server::node::Node;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -40,16 +45,19 @@ struct Reader<'a> {
     waits: &'a Semaphore,
     allowances: &'a Allowances,
     query: Query,
-    /// The id of the topic that `next` and `progress` belong to.
+    /// The id of the topic that `next`, `hidden` and `progress` belong to.
     topic_id: Option<Uuid>,
     /// The offsets at which the next round continues.
     next: BTreeMap<i32, i64>,
+    /// The last hidden record of each partition, once the call has had enough records. Those that are hidden later are
+    /// not waited for, because overlapping transactions could otherwise prolong the wait forever.
+    hidden: Option<BTreeMap<i32, i64>>,
     progress: Progress,
 }
 
 enum Round {
     Done(Bytes),
-    /// There are enough records, but earlier rounds have dropped some of them.
+    /// There are enough records, but earlier rounds have dropped some of them, or others were hidden.
     ReadAgain,
     TooFew,
 }
@@ -68,8 +76,16 @@ pub(super) async fn read(
         return Err(start::unknown());
     }
     let deadline = Instant::now() + query.timeout;
-    let mut reader =
-        Reader { node, waits, allowances, query, topic_id: None, next: BTreeMap::new(), progress: Progress::default() };
+    let mut reader = Reader {
+        node,
+        waits,
+        allowances,
+        query,
+        topic_id: None,
+        next: BTreeMap::new(),
+        hidden: None,
+        progress: Progress::default(),
+    };
     let ended = tokio::select! {
         ended = time::timeout_at(deadline + GRACE_TIME, Box::pin(reader.wait(deadline))) => ended,
         () = node.lifecycle.reaches(Phase::PendingControlledShutdown) => return Err(Rejection::stopping()),
@@ -102,6 +118,7 @@ impl Reader<'_> {
             let topic = self.topic();
             let id = topic.as_ref().map(|topic| topic.id);
             if std::mem::replace(&mut self.topic_id, id) != id {
+                self.hidden = None;
                 self.rewind();
             }
             let round = match &topic {
@@ -142,13 +159,11 @@ impl Reader<'_> {
     }
 
     async fn read_more(&mut self, topic: &TopicImage) -> HttpResult<Round> {
-        let mut ranges = BTreeMap::new();
-        let mut is_hidden = false;
+        let (mut ranges, mut unstable) = (BTreeMap::new(), BTreeMap::new());
         for (index, bounds) in logs::bounds(self.node, topic).await {
             let since = self.query.since.offset(topic.id, index, bounds.log_end).ok_or_else(start::unknown)?;
             let first = since.max(bounds.start);
-            // A transaction that an earlier test has left open hides all records of this one.
-            is_hidden |= bounds.stable < first && first < bounds.log_end;
+            unstable.insert(index, first.max(bounds.stable)..bounds.log_end);
             // An offset beyond the end of the log dates from before a reset.
             let next = self.next.get(&index).filter(|next| **next <= bounds.log_end);
             let from = next.map_or(first, |next| first.max(*next));
@@ -157,7 +172,11 @@ impl Reader<'_> {
         let reading = async {
             // This follows the bounds, so the schema of each record within them has been registered.
             Box::pin(self.query.encode_key(self.node)).await?;
-            Committed::read(self.node, self.allowances, topic, &ranges, &self.query.selector).await
+            let subjects = match ranges.values().all(Range::is_empty) {
+                true => Subjects::new(),
+                false => Box::pin(serializer::subjects(self.node, &topic.name)).await?,
+            };
+            Committed::read(self.node, self.allowances, topic, &ranges, &self.query.selector, subjects).await
         };
         let read = match reading.await {
             Err(rejection) if rejection.status == StatusCode::SERVICE_UNAVAILABLE => {
@@ -172,16 +191,34 @@ impl Reader<'_> {
         self.progress.obstacle = unread.map(|index| format!("{}-{index} has no leader that responds", topic.name));
         self.progress.add(read.records.len(), &read.skipped);
         self.next.extend(&read.reached);
-        let is_enough = if self.query.count == 0 {
-            unread.is_none() && !is_hidden
-        } else {
-            self.progress.found >= self.query.count
-        };
-        Ok(match (is_enough || read.truncated.is_some(), has_all) {
+        self.note_activity(topic, &ranges, &read.reached);
+        let is_enough = if self.query.count == 0 { unread.is_none() } else { self.progress.found >= self.query.count };
+        if is_enough && self.hidden.is_none() {
+            let hidden = Box::pin(hidden::last_offsets(self.node, topic, &unstable)).await;
+            // They may have become readable since the bounds were taken, so even a timeout of 0 gets another round.
+            if !self.hidden.insert(hidden).is_empty() {
+                return Ok(Round::ReadAgain);
+            }
+        }
+        let is_hidden = |index: &i32, offset: &i64| unstable.get(index).is_some_and(|it| it.contains(offset));
+        let mut hidden = self.hidden.iter().flatten();
+        self.progress.blocked = hidden.find(|(index, offset)| is_hidden(index, offset)).map(|(index, _)| *index);
+        Ok(match ((is_enough && self.progress.blocked.is_none()) || read.truncated.is_some(), has_all) {
             (false, _) => Round::TooFew,
             (true, false) => Round::ReadAgain,
             (true, true) => Round::Done(read.into_body()),
         })
+    }
+
+    fn note_activity(&self, topic: &TopicImage, ranges: &BTreeMap<i32, Range<i64>>, reached: &BTreeMap<i32, i64>) {
+        let Some(observer) = &self.node.testing.observer else { return };
+        let read = ranges.iter().filter_map(|(&index, range)| {
+            Some((
+                Place { topic: &topic.name, topic_id: topic.id.as_u128(), index },
+                range.start..*reached.get(&index)?,
+            ))
+        });
+        observer.activity().on_test_read(read, self.node.clock.now().wall_ms);
     }
 
     /// Waits until another round may find more.

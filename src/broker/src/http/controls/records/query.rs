@@ -42,7 +42,6 @@ impl Query {
         if headers.len() > HEADERS_MAX {
             return Err(invalid("the number of headers", &headers.len().into(), &format!("at most {HEADERS_MAX}")));
         }
-        let headers = headers.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
         let since = Start::in_field(&fields, "since")?;
         let plain_key = key(&fields)?;
         Ok(Query {

@@ -31,6 +31,8 @@ pub(super) struct Progress {
     skipped: Skipped,
     /// Why the last round could not read everything.
     pub obstacle: Option<String>,
+    /// A partition in which an open transaction still hides acknowledged records.
+    pub blocked: Option<i32>,
 }
 
 impl Progress {
@@ -43,8 +45,8 @@ impl Progress {
 }
 
 pub(crate) async fn explain(node: &Arc<Node>, user: &User, mut query: Query, progress: &Progress) -> String {
-    let Progress { found, skipped, obstacle } = progress;
-    let expected = if query.count == 0 { "to read all records".to_owned() } else { records(query.count) };
+    let Progress { found, skipped, obstacle, blocked } = progress;
+    let expected = if *found >= query.count { "to read all records".to_owned() } else { records(query.count) };
     let mut lines = vec![format!(
         "Expected {expected} in topic {}{}, but found {found} within {} ms.",
         fields::shown(&query.topic.as_str().into()),
@@ -52,6 +54,9 @@ pub(crate) async fn explain(node: &Arc<Node>, user: &User, mut query: Query, pro
         query.timeout.as_millis()
     )];
     lines.extend(obstacle.iter().map(|why| format!("Some records may be missing: {why}.")));
+    lines.extend(
+        blocked.map(|index| format!("An open transaction hides acknowledged records in {}-{index}.", query.topic)),
+    );
     if skipped.unmatched > 0 {
         let key = skipped.last_key.as_ref().map(|key| format!(" The last other key was {key}."));
         lines.push(format!("{} did not match the filter.{}", records(skipped.unmatched), key.unwrap_or_default()));
@@ -90,7 +95,7 @@ fn conditions(selector: &Selector) -> String {
     let key = selector.key.iter().map(|key| format!("the key {}", text(&key.given)));
     let headers = selector.headers.iter().take(LISTED_MAX).map(|(name, value)| {
         let value = value.as_deref().map(String::from_utf8_lossy);
-        format!("the header {}: {}", fields::shown(&name.as_str().into()), fields::shown(&value.into()))
+        format!("the header {}: {}", fields::shown(&String::from_utf8_lossy(name).into()), fields::shown(&value.into()))
     });
     let all = Vec::from_iter(key.chain(headers));
     if all.is_empty() { String::new() } else { format!(" with {}", all.join(" and ")) }

@@ -26,6 +26,10 @@ const LEADER_EPOCH_STEP: i32 = 2;
 pub(crate) async fn delete_all(nodes: &mut Nodes) -> HttpResult<()> {
     nodes.all(Step::Reset(ResetStep::NoteCoordinators)).await?;
     let deleted = delete_topics(&nodes.node).await?;
+    let kept = Vec::from_iter(nodes.node.metadata.latest().kept_topics().map(|deletion| deletion.id));
+    if !kept.is_empty() {
+        ask_controller(&nodes.node, WHAT, Request::PurgeTopics(kept)).await?;
+    }
     nodes.catch_up().await?;
     let left_logs = nodes.all(Step::Reset(ResetStep::TakeHasLeftLogs)).await?;
     let node = &nodes.node;

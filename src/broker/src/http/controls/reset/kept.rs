@@ -4,7 +4,7 @@
 use crate::admin_client::offsets::{self, OffsetSpec};
 use crate::http::controls::nodes::{Nodes, ResetStep, Step};
 use crate::http::controls::snapshots::{self, Snapshot};
-use crate::http::controls::support::{TIMEOUT, wait_until};
+use crate::http::controls::support::TIMEOUT;
 use crate::http::{HttpResult, Rejection};
 use ottla_metadata::requests::CreatableTopic;
 use ottla_metadata::{MetadataImage, TopicImage};
@@ -86,7 +86,7 @@ pub(crate) async fn start_locally(node: &Node, offsets: Vec<(String, i32, i64)>)
     let deadline = Instant::now() + TIMEOUT;
     // Wait until the followers have the same log start offset. Otherwise the next leader would start at 0.
     for (replica, offset) in led {
-        if !wait_until(deadline, || replica.with_partition(|it, _| it.low_watermark()) >= offset).await {
+        if replica.wait_for_low_watermark(offset, node.metadata.subscribe(), deadline).await.is_err() {
             return Err(Rejection::unavailable(format!(
                 "followers are not replicating {}-{}",
                 replica.topic, replica.index

@@ -93,5 +93,5 @@ async fn rebalance_for(node: Arc<Node>, name: String, mut missing: BTreeSet<Stri
 }
 
 async fn is_rebalancing(node: &Node, group: &str) -> bool {
-    node.groups.describe(group, 5).await.is_ok_and(|described| described.group_state.ends_with("Rebalance"))
+    node.groups.reader().describe(group, 5).await.is_ok_and(|described| described.group_state.ends_with("Rebalance"))
 }

@@ -98,7 +98,7 @@ impl NodeCopy {
         }
         // Followers must move their log start too, or the next leader would serve deleted records.
         for (log, replica) in self.logs.iter().zip(&replicas).filter(|(log, _)| log.offsets.start > 0) {
-            if !wait_until(deadline, || replica.with_partition(|it, _| it.low_watermark()) >= log.offsets.start).await {
+            if replica.wait_for_low_watermark(log.offsets.start, node.metadata.subscribe(), deadline).await.is_err() {
                 return Err(Rejection::unavailable(format!(
                     "followers are not replicating {}-{}",
                     log.topic, log.index

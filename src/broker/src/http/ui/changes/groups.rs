@@ -1,8 +1,9 @@
 //! Resets the offsets of a group, and deletes groups.
 //!
-//! Invariant: a reset commits exactly the offsets of its preview, and only if the topic ids are unchanged.
+//! Invariant: a reset commits exactly the offsets of its preview, and only if the topic ids are unchanged. The
+//! coordinator accepts or rejects each partition separately, so whatever it would reject is checked here first.
 
-use super::writer::{Writer, checked, missing_result, topic_id};
+use super::writer::{Writer, checked, missing_result, topic_denied, topic_id};
 use crate::admin_client::offsets::{self, Group, OffsetSpec, Partition};
 use crate::http::fields::unknown;
 use crate::http::ui::groups::find;
@@ -53,6 +54,7 @@ pub(super) async fn preview(writer: &Writer<'_>, body: Value) -> HttpResult {
     let fields = Fields::parse(body, &["group", "topic", "partition", "to", "at"])?;
     let target = parse_target(&fields)?;
     let group = find(node, user, &fields).await?;
+    user.authorize(Operation::Read, Resource::Group(&group.name))?;
     let positions = offsets::of_groups(node, std::slice::from_ref(&group)).await.remove(&group.name);
     let positions = positions.ok_or_else(|| Rejection::unavailable("the group's coordinator does not respond"))?;
     let committed = BTreeMap::from_iter(positions.into_iter().map(|it| (it.partition, it.offset)));
@@ -71,8 +73,11 @@ pub(super) async fn preview(writer: &Writer<'_>, body: Value) -> HttpResult {
     let only = fields.index("partition")?;
     let mut chosen = Vec::<(Uuid, Partition)>::new();
     for topic in topics {
-        let indexes = topic.partitions.keys().filter(|index| only.is_none_or(|only| only == **index));
-        chosen.extend(indexes.map(|index| (topic.id, (Arc::clone(&topic.name), *index))));
+        let indexes = Vec::from_iter(topic.partitions.keys().filter(|index| only.is_none_or(|only| only == **index)));
+        if !indexes.is_empty() {
+            authorize_topic(writer, "The offsets cannot be reset", &topic.name)?;
+        }
+        chosen.extend(indexes.into_iter().map(|index| (topic.id, (Arc::clone(&topic.name), *index))));
     }
     if chosen.is_empty() {
         return Err(Rejection::missing("no partition is selected: name a topic, or a partition that it has"));
@@ -122,7 +127,12 @@ pub(super) async fn reset(writer: &Writer<'_>, body: Value) -> HttpResult {
     let group = find(writer.node, writer.user, &fields).await?;
     let mut all = Offsets::new();
     for (name, id, offsets) in fields.read("topics", topics, "[{topic, id, offsets}, …]")?.unwrap_or_default() {
-        all.push((writer.topic(name, id)?, offsets));
+        let topic = writer.topic(name, id)?;
+        authorize_topic(writer, NOT_RESET, name)?;
+        if let Some((index, _)) = offsets.iter().find(|(index, _)| topic.partition(*index).is_none()) {
+            return Err(Rejection::missing(format!("{NOT_RESET}. {name} has no partition {index}.")));
+        }
+        all.push((topic, offsets));
     }
     let wanted: usize = all.iter().map(|(_, offsets)| offsets.len()).sum();
     if wanted == 0 {
@@ -133,12 +143,14 @@ pub(super) async fn reset(writer: &Writer<'_>, body: Value) -> HttpResult {
         false => commit(writer, &group, &all).await?,
     };
     let done = codes.iter().filter(|code| **code == 0).count();
-    if done > 0 {
-        writer.log(&format!("reset {done} offsets of the group {}", group.name));
-    }
     let what = if done == 0 { NOT_RESET.to_owned() } else { format!("Only {done} of {wanted} offsets were reset") };
     codes.into_iter().try_for_each(|code| check_group_error(&what, code))?;
     if done < wanted { Err(missing_result(&what)) } else { Ok(json!({})) }
+}
+
+fn authorize_topic(writer: &Writer<'_>, what: &str, name: &str) -> HttpResult<()> {
+    let advised = |why: String| format!("{why}. Select a topic that you may read.");
+    writer.user.authorize(Operation::Read, Resource::Topic(name)).map_err(|it| topic_denied(what, advised(it.text)))
 }
 
 /// Commits the offsets, and returns the error code of each partition.
@@ -180,7 +192,6 @@ pub(super) async fn delete(writer: &Writer<'_>, body: Value) -> HttpResult {
     let request = DeleteGroupsRequest { groups_names: vec![text(&group.name)] };
     let response = writer.send(WHAT, group.coordinator, &request, 2).await?;
     check_group_error(WHAT, response.results.first().ok_or_else(|| missing_result(WHAT))?.error_code)?;
-    writer.log(&format!("delete the group {}", group.name));
     Ok(json!({}))
 }
 

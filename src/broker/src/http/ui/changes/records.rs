@@ -1,12 +1,11 @@
 //! Produces a record, and describes the schema that the form should use for it.
 
-use super::writer::{Writer, rejected};
-use crate::http::new_record::{self, NewRecord, PRODUCE_VERSION};
+use super::writer::{Writer, rejected, topic_denied};
+use crate::http::new_record::{self, NewRecord, Oversized, PRODUCE_VERSION};
 use crate::http::ui::allowance::{Lease, Need};
 use crate::http::{Fields, HttpResult, Rejection, serializer};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use ottla_base::errors::{ApiError, KafkaError};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_registry::parsed::Parsed;
 use serde_json::{Value, json};
@@ -17,11 +16,10 @@ pub(super) async fn produce(writer: &Writer<'_>, body: Value, lease: &mut Lease<
     let name = fields.required_name("topic")?;
     writer.user.authorize(Operation::Describe, Resource::Topic(name))?;
     // The leader checks this too, but only after the record has been encoded.
-    writer.user.authorize(Operation::Write, Resource::Topic(name)).map_err(|rejection| {
-        rejected(WHAT, &ApiError { error: KafkaError::TopicAuthorizationFailed, message: Some(rejection.text) })
-    })?;
+    writer.user.authorize(Operation::Write, Resource::Topic(name)).map_err(|it| topic_denied(WHAT, it.text))?;
     lease.take(Need::List).await?;
-    let NewRecord { partition, leader, request } = NewRecord::of(writer.node, &fields).await?;
+    let NewRecord { partition, leader, request } =
+        NewRecord::of(writer.node, &fields, None, Oversized::Compressed).await?;
     let batches = request.topic_data.iter().flat_map(|it| &it.partition_data).flat_map(|it| &it.records);
     lease.keep_for(batches.map(bytes::Bytes::len).sum());
     let response = writer.send(WHAT, leader, &request, PRODUCE_VERSION).await?;
@@ -33,8 +31,9 @@ pub(super) async fn produce(writer: &Writer<'_>, body: Value, lease: &mut Lease<
 /// Describes the schema that the field `schema` selects for a key or value, with an example record.
 ///
 /// `like` holds the first bytes of an existing record in Base64, and selects that record's Protobuf message type.
+/// `has_written_id` in the response says whether a version of the subject has the schema id in `written_id`.
 pub(crate) async fn serializer(writer: &Writer<'_>, body: Value, lease: &mut Lease<'_>) -> HttpResult {
-    let fields = Fields::parse(body, &["topic", "field", "schema", "like"])?;
+    let fields = Fields::parse(body, &["topic", "field", "schema", "like", "written_id"])?;
     let topic = fields.required_name("topic")?;
     writer.user.authorize(Operation::Write, Resource::Topic(topic))?;
     let field = fields.read("field", |it| it.as_str().filter(|it| ["key", "value"].contains(it)), "key or value")?;
@@ -53,8 +52,12 @@ pub(crate) async fn serializer(writer: &Writer<'_>, body: Value, lease: &mut Lea
     };
     let (example, message, messages) = schema.with(describe).await?;
     let (subject, version) = schema.version.unzip();
+    let has_written_id = match (&subject, fields.index("written_id")?) {
+        (Some(subject), Some(id)) => serializer::has_version(writer.node, subject, id).await?,
+        _ => false,
+    };
     Ok(json!({ "schema": {
         "id": schema.id, "type": schema.response["schemaType"], "subject": subject, "version": version,
-        "example": example, "message": message, "messages": messages,
+        "example": example, "message": message, "messages": messages, "has_written_id": has_written_id,
     } }))
 }

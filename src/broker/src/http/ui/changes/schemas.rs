@@ -1,6 +1,6 @@
 //! Checks and registers schemas, by the registry's own routes and permissions.
 
-use super::writer::Writer;
+use super::writer::{IN_DOUBT, NOT_CONFIRMED, Writer};
 use crate::http::serializer::escaped;
 use crate::http::{Fields, HttpResult, Rejection};
 use serde_json::{Value, json};
@@ -14,8 +14,11 @@ pub(super) async fn check(writer: &Writer<'_>, body: Value) -> HttpResult {
 
 pub(super) async fn register(writer: &Writer<'_>, body: Value) -> HttpResult {
     let (subject, schema) = parse(body)?;
-    let registered = writer.call_registry(format!("/subjects/{}/versions", escaped(&subject)), &schema).await?;
-    writer.log(&format!("register schema {} under the subject {subject}", registered["id"]));
+    let registered = writer.call_registry(format!("/subjects/{}/versions", escaped(&subject)), &schema).await;
+    let registered = registered.map_err(|rejection| match rejection.status.is_server_error() {
+        true => Rejection::new(IN_DOUBT, format!("{NOT_CONFIRMED}. {}", rejection.text)),
+        false => rejection,
+    })?;
     Ok(json!({ "id": registered["id"], "version": registered["version"] }))
 }
 

@@ -1,12 +1,16 @@
-//! Creates, configures, empties and deletes topics. A change to an existing topic carries both its name and its id.
+//! Creates, configures, empties, deletes and undeletes topics. A change to an existing or deleted topic carries both its
+//! name and its id.
 
-use super::writer::{IN_DOUBT, TIMEOUT_MS, Writer, checked, missing_result, topic_id};
+use super::writer::{IN_DOUBT, TIMEOUT_MS, Writer, checked, missing_result, rejected, topic_id};
+use crate::as_user;
 use crate::http::{Fields, HttpResult, Rejection};
 use ottla_base::errors::KafkaError;
-use ottla_base::ids::uuid_to_text;
+use ottla_base::ids::{Uuid, uuid_to_text};
 use ottla_client::text;
+use ottla_controller::deletions;
 use ottla_metadata::TopicImage;
 use ottla_metadata::image::ConfigResource;
+use ottla_metadata::requests::undelete::{Missing, UndeleteRequest, UndeleteResponse};
 use ottla_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use ottla_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use ottla_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
@@ -44,7 +48,6 @@ pub(super) async fn create(writer: &Writer<'_>, body: Value) -> HttpResult {
     let response = writer.send(WHAT, writer.node.id, &request, 7).await?;
     let result = response.topics.first().ok_or_else(|| missing_result(WHAT))?;
     checked(WHAT, result.error_code, result.error_message.as_ref())?;
-    writer.log(&format!("create the topic {name}"));
     Ok(json!({ "id": uuid_to_text(result.topic_id) }))
 }
 
@@ -66,8 +69,6 @@ pub(super) async fn configure(writer: &Writer<'_>, body: Value) -> HttpResult {
     let response = writer.send(WHAT, writer.node.id, &request, 1).await?;
     let result = response.responses.first().ok_or_else(|| missing_result(WHAT))?;
     checked(WHAT, result.error_code, result.error_message.as_ref())?;
-    let keys = Vec::from_iter(config.iter().take(20).map(|(key, _)| *key));
-    writer.log(&format!("configure the topic {}: {}", topic.name, keys.join(", ")));
     Ok(json!({}))
 }
 
@@ -82,7 +83,6 @@ pub(super) async fn add_partitions(writer: &Writer<'_>, body: Value) -> HttpResu
     let response = writer.send(WHAT, writer.node.id, &request.with_timeout_ms(TIMEOUT_MS), 3).await?;
     let result = response.results.first().ok_or_else(|| missing_result(WHAT))?;
     checked(WHAT, result.error_code, result.error_message.as_ref())?;
-    writer.log(&format!("give the topic {} {count} partitions", topic.name));
     Ok(json!({}))
 }
 
@@ -110,9 +110,6 @@ pub(super) async fn empty(writer: &Writer<'_>, body: Value) -> HttpResult {
                 Err(rejection) => failure = failure.or(Some(rejection)),
             }
         }
-    }
-    if emptied > 0 {
-        writer.log(&format!("empty {emptied} partitions of the topic {}", topic.name));
     }
     match failure {
         None => Ok(json!({})),
@@ -150,6 +147,18 @@ async fn delete_records(writer: &Writer<'_>, name: &str, leader: i32, indexes: &
     results.collect()
 }
 
+/// Returns how long a topic would be kept after its deletion, by this node's settings.
+pub(super) fn preview_deletion(writer: &Writer<'_>, body: Value) -> HttpResult {
+    let topic = shown(writer, &Fields::parse(body, &["topic", "id"])?)?;
+    let (node, config) = (writer.node, writer.node.config.deleted_topics);
+    let kept_ms = deletions::retention_ms(config, &node.metadata.image_full(), &topic.name);
+    Ok(json!({
+        "kept_ms": kept_ms.filter(|_| !node.controller.is_kafka()),
+        "free_percent": config.free_disk_percent,
+        "is_active_controller": node.controller.leader().id == node.id,
+    }))
+}
+
 pub(super) async fn delete(writer: &Writer<'_>, body: Value) -> HttpResult {
     const WHAT: &str = "The topic was not deleted";
     let topic = shown(writer, &Fields::parse(body, &["topic", "id"])?)?;
@@ -158,13 +167,39 @@ pub(super) async fn delete(writer: &Writer<'_>, body: Value) -> HttpResult {
     let response = writer.send(WHAT, writer.node.id, &request, 6).await?;
     let result = response.responses.first().ok_or_else(|| missing_result(WHAT))?;
     checked(WHAT, result.error_code, result.error_message.as_ref())?;
-    writer.log(&format!("delete the topic {}", topic.name));
     Ok(json!({}))
 }
 
+/// Restores a deleted topic as `name`. With `partial`, it gives up what is missing.
+pub(super) async fn undelete(writer: &Writer<'_>, body: Value) -> HttpResult {
+    const WHAT: &str = "The topic was not restored";
+    let fields = Fields::parse(body, &["topic", "id", "name", "config", "partial"])?;
+    let configs = config_in(&fields)?.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned())));
+    let request = UndeleteRequest::Undelete {
+        topic: fields.required_name("topic")?.to_owned(),
+        id: Some(id_in(&fields)?),
+        name: fields.name("name")?.map(str::to_owned),
+        allows_partial: fields.flag("partial")?,
+        configs: configs.collect(),
+    };
+    let response = as_user::undelete(writer.node, writer.user.caller(), request).await;
+    let (is_restored, missing, expiring) = match response.map_err(|error| rejected(WHAT, &error))? {
+        UndeleteResponse::Restored { given_up, expiring, .. } => (true, given_up, expiring),
+        UndeleteResponse::Incomplete(missing) => (false, missing, Vec::new()),
+        UndeleteResponse::Listed(_) | UndeleteResponse::Purged { .. } => return Err(missing_result(WHAT)),
+    };
+    let is_expired = missing.iter().any(|it| matches!(it, Missing::Expired { .. }));
+    let missing = Vec::from_iter(missing.iter().map(Missing::to_string));
+    Ok(json!({ "is_restored": is_restored, "missing": missing, "is_expired": is_expired, "expiring": expiring }))
+}
+
 fn shown(writer: &Writer<'_>, fields: &Fields) -> HttpResult<Arc<TopicImage>> {
-    let id = fields.read("id", topic_id, "a topic's id")?.ok_or_else(|| Rejection::bad("the field id is required"))?;
+    let id = id_in(fields)?;
     writer.topic(fields.required_name("topic")?, id)
+}
+
+fn id_in(fields: &Fields) -> HttpResult<Uuid> {
+    fields.read("id", topic_id, "a topic's id")?.ok_or_else(|| Rejection::bad("the field id is required"))
 }
 
 fn config_in(fields: &Fields) -> HttpResult<Vec<(&str, Option<&str>)>> {

@@ -23,6 +23,7 @@ use std::sync::Arc;
 pub(super) const TIMEOUT_MS: i32 = 10_000;
 /// The status of a change that has failed, but may have taken effect.
 pub(crate) const IN_DOUBT: StatusCode = StatusCode::GATEWAY_TIMEOUT;
+pub(super) const NOT_CONFIRMED: &str = "The change was not confirmed, but may have been made";
 
 pub(super) struct Writer<'a> {
     pub node: &'a Arc<Node>,
@@ -59,7 +60,9 @@ impl<'a> Writer<'a> {
             return Err(Rejection::conflict("there is no schema registry: it needs --schema-registry"));
         }
         let call = Call { method: "POST".to_owned(), target, body: body.to_string().into() };
-        schema_registry::checked(&schema_registry::respond_to_user(self.node, self.user, &call).await)
+        schema_registry::checked(
+            &schema_registry::respond_to_user(self.node, self.user, as_user::CLIENT_ID, &call).await,
+        )
     }
 
     /// Returns the topic that the web UI showed, and rejects a recreated topic of the same name.
@@ -74,7 +77,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Logs a change that has been made, or may have been.
+    /// Logs what the audit log does not have: a produced record, or a change that may not have been made.
     pub(super) fn log(&self, change: &str) {
         let caller = self.user.caller();
         let user = caller.principal.to_string();
@@ -98,13 +101,20 @@ pub(super) fn rejected(what: &str, ApiError { error, message }: &ApiError) -> Re
     use KafkaError::*;
     let status = match error {
         TopicAuthorizationFailed | GroupAuthorizationFailed | ClusterAuthorizationFailed => StatusCode::FORBIDDEN,
-        RequestTimedOut | NetworkException | NotEnoughReplicasAfterAppend => IN_DOUBT,
+        RequestTimedOut | NetworkException | NotEnoughReplicasAfterAppend | UnknownServerError => IN_DOUBT,
+        // These are also the responses of a node that has appended the change, and then lost its role or its disk.
+        NotLeaderOrFollower | NotCoordinator | CoordinatorNotAvailable | NotController | KafkaStorageError => IN_DOUBT,
         error if error.is_retriable() => StatusCode::SERVICE_UNAVAILABLE,
         _ => StatusCode::CONFLICT,
     };
-    let what = if status == IN_DOUBT { "The change was not confirmed, but may have been made" } else { what };
+    let what = if status == IN_DOUBT { NOT_CONFIRMED } else { what };
     let why = message.as_deref().filter(|it| !it.is_empty()).unwrap_or(error.default_message());
     Rejection::new(status, format!("{what}. {why} ({})", error.name()))
+}
+
+/// Returns the error that the handler would return for a missing permission on a topic.
+pub(super) fn topic_denied(what: &str, why: String) -> Rejection {
+    rejected(what, &ApiError { error: KafkaError::TopicAuthorizationFailed, message: Some(why) })
 }
 
 /// Returns the error for a response that is missing the expected result.

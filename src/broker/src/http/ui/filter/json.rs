@@ -1,7 +1,14 @@
 //! Follows a path into JSON text. It builds no tree, which could take thirty times the memory of a record.
+//!
+//! serde_json reads only the scalars and the skipped values, because its visitors get numbers after they are rounded.
 
-use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use std::fmt;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
+
+/// Bounds the stack.
+const DEPTH_MAX: usize = 128;
+const WHITESPACE: [char; 4] = [' ', '\t', '\r', '\n'];
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Step {
@@ -13,8 +20,8 @@ pub(super) enum Step {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Leaf<'a> {
     Null,
-    Integer(i128),
-    Real(f64),
+    /// A number as it is written.
+    Number(&'a str),
     Text(&'a str),
     /// An object or an array.
     Nested,
@@ -23,90 +30,95 @@ pub(super) enum Leaf<'a> {
 /// Returns whether any value at `path` passes the test, or `None` if the text is not JSON. Without an index, a path
 /// continues into every element of an array. With `descends`, all nested members are tested too.
 pub(super) fn any(text: &str, path: &[Step], descends: bool, test: &dyn Fn(Leaf<'_>) -> bool) -> Option<bool> {
-    let mut parser = serde_json::Deserializer::from_str(text);
-    let is_found = Walk { path, descends, test }.deserialize(&mut parser).ok()?;
-    parser.end().ok().map(|()| is_found)
+    let mut walk = Walk { rest: text, descends, test, is_found: false };
+    walk.value(path, 0)?;
+    walk.rest.trim_start_matches(WHITESPACE).is_empty().then_some(walk.is_found)
 }
 
-#[derive(Clone, Copy)]
 struct Walk<'a> {
-    path: &'a [Step],
+    rest: &'a str,
     descends: bool,
     test: &'a dyn Fn(Leaf<'_>) -> bool,
+    is_found: bool,
 }
 
-impl Walk<'_> {
-    fn matches_leaf(self, leaf: Leaf<'_>) -> bool {
-        self.path.is_empty() && (self.test)(leaf)
-    }
-}
-
-impl<'de> DeserializeSeed<'de> for Walk<'_> {
-    type Value = bool;
-
-    fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<bool, D::Error> {
-        parser.deserialize_any(self)
-    }
-}
-
-impl<'de> Visitor<'de> for Walk<'_> {
-    type Value = bool;
-
-    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("JSON")
-    }
-
-    fn visit_unit<E: Error>(self) -> Result<bool, E> {
-        Ok(self.matches_leaf(Leaf::Null))
-    }
-
-    fn visit_bool<E: Error>(self, flag: bool) -> Result<bool, E> {
-        Ok(self.matches_leaf(Leaf::Text(if flag { "true" } else { "false" })))
+impl<'a> Walk<'a> {
+    fn value(&mut self, path: &[Step], depth: usize) -> Option<()> {
+        if depth > DEPTH_MAX {
+            return None;
+        } else if self.take('[') {
+            self.elements(path, depth)?;
+            self.note(path, Leaf::Nested);
+        } else if self.take('{') {
+            self.members(path, depth)?;
+            self.note(path, Leaf::Nested);
+        } else if self.rest.starts_with('"') {
+            let text: String = self.read()?;
+            self.note(path, Leaf::Text(&text));
+        } else {
+            let leaf = match self.read::<&RawValue>()?.get() {
+                "null" => Leaf::Null,
+                word @ ("true" | "false") => Leaf::Text(word),
+                number => Leaf::Number(number),
+            };
+            self.note(path, leaf);
+        }
+        Some(())
     }
 
-    fn visit_i64<E: Error>(self, number: i64) -> Result<bool, E> {
-        Ok(self.matches_leaf(Leaf::Integer(number.into())))
+    fn note(&mut self, path: &[Step], leaf: Leaf<'_>) {
+        self.is_found = self.is_found || (path.is_empty() && (self.test)(leaf));
     }
 
-    fn visit_u64<E: Error>(self, number: u64) -> Result<bool, E> {
-        Ok(self.matches_leaf(Leaf::Integer(number.into())))
+    fn elements(&mut self, path: &[Step], depth: usize) -> Option<()> {
+        self.list(']', |walk, index| match path {
+            [Step::Index(wanted), rest @ ..] if *wanted == index => walk.value(rest, depth + 1),
+            [Step::Index(_), ..] => walk.skip(),
+            _ => walk.value(path, depth + 1),
+        })
     }
 
-    fn visit_f64<E: Error>(self, number: f64) -> Result<bool, E> {
-        Ok(self.matches_leaf(Leaf::Real(number)))
+    fn members(&mut self, path: &[Step], depth: usize) -> Option<()> {
+        self.list('}', |walk, _| {
+            let name: String = walk.read()?;
+            walk.take(':').then_some(())?;
+            match path {
+                [Step::Name(wanted), rest @ ..] if *wanted == name => walk.value(rest, depth + 1),
+                [] if walk.descends => walk.value(path, depth + 1),
+                _ => walk.skip(),
+            }
+        })
     }
 
-    fn visit_str<E: Error>(self, text: &str) -> Result<bool, E> {
-        Ok(self.matches_leaf(Leaf::Text(text)))
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<bool, A::Error> {
-        let mut is_found = self.matches_leaf(Leaf::Nested);
-        let (wanted, path) = match self.path {
-            [Step::Index(index), rest @ ..] => (Some(*index), rest),
-            path => (None, path),
-        };
+    /// Reads the items of an array or object, and its closing bracket.
+    fn list(&mut self, end: char, mut item: impl FnMut(&mut Self, usize) -> Option<()>) -> Option<()> {
         let mut index = 0;
-        while let Some(passes) = elements.next_element_seed(Walk { path, ..self })? {
-            is_found |= passes && wanted.is_none_or(|wanted| wanted == index);
+        while !self.take(end) {
+            if index > 0 && !self.take(',') {
+                return None;
+            }
+            item(self, index)?;
             index += 1;
         }
-        Ok(is_found)
+        Some(())
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<bool, A::Error> {
-        let mut is_found = self.matches_leaf(Leaf::Nested);
-        while let Some(name) = members.next_key::<String>()? {
-            if let [Step::Name(wanted), path @ ..] = self.path
-                && *wanted == name
-            {
-                is_found |= members.next_value_seed(Walk { path, ..self })?;
-            } else if self.descends && self.path.is_empty() {
-                is_found |= members.next_value_seed(self)?;
-            } else {
-                members.next_value::<IgnoredAny>()?;
-            }
-        }
-        Ok(is_found)
+    fn skip(&mut self) -> Option<()> {
+        self.read::<IgnoredAny>().map(|_| ())
+    }
+
+    fn read<T: Deserialize<'a>>(&mut self) -> Option<T> {
+        let mut values = serde_json::Deserializer::from_str(self.rest).into_iter();
+        let value = values.next()?.ok()?;
+        self.rest = self.rest.get(values.byte_offset()..)?;
+        Some(value)
+    }
+
+    /// Skips white space, and then `sign` if it comes next.
+    fn take(&mut self, sign: char) -> bool {
+        self.rest = self.rest.trim_start_matches(WHITESPACE);
+        let Some(rest) = self.rest.strip_prefix(sign) else { return false };
+        self.rest = rest;
+        true
     }
 }

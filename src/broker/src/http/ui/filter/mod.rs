@@ -3,16 +3,13 @@
 //! A filter sees every part of a record as the text that the UI shows for it, and looks into that text if it is JSON.
 
 mod json;
+mod literal;
 mod parse;
 
 use json::{Leaf, Step};
-use ottla_registry::Decimal;
-use serde::de::IgnoredAny;
+use literal::Literal;
 use std::borrow::Cow;
 use std::cmp::Ordering;
-
-/// The parser of JSON may round a number with more digits.
-const EXACT_DIGITS_MAX: usize = 18;
 
 /// A part of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,7 +23,7 @@ pub(super) enum Source {
 }
 
 /// The texts of one source, of which any may satisfy a condition. `None` is null. A header may be absent or repeated,
-/// and a Protobuf message has one text for each spelling of its field names.
+/// and a decoded record may have two spellings.
 pub(super) type Texts<'a> = Vec<Option<Cow<'a, str>>>;
 
 #[derive(Debug)]
@@ -57,23 +54,6 @@ enum Test {
     Ordered(&'static [Ordering], Literal),
     /// The field contains this text, ignoring case. The text is stored in lower case.
     Contains(String),
-}
-
-#[derive(Debug)]
-struct Literal {
-    text: String,
-    number: Option<Number>,
-    /// The number with all its digits, to be compared with strings.
-    exact: Option<Decimal>,
-    /// Whether the text is a valid JSON number. `007` and `+4930123` are not, so they never equal a number.
-    is_json_number: bool,
-}
-
-/// Integers have their own variant, because a double cannot distinguish adjacent 64-bit ids.
-#[derive(Clone, Copy, Debug)]
-enum Number {
-    Integer(i128),
-    Real(f64),
 }
 
 impl Filter {
@@ -111,9 +91,8 @@ impl Expression {
 impl Test {
     fn holds_in(&self, text: &str, path: &[Step]) -> bool {
         let as_text = || path.is_empty() && self.holds(Leaf::Text(text));
-        let is_long_id = text.len() > EXACT_DIGITS_MAX && text.bytes().all(|byte| byte.is_ascii_digit());
         // The text `null` is not a tombstone.
-        if is_long_id || (path.is_empty() && matches!(self, Test::IsNull)) {
+        if path.is_empty() && matches!(self, Test::IsNull) {
             return as_text();
         }
         match json::any(text, path, matches!(self, Test::Contains(_)), &|leaf| self.holds(leaf)) {
@@ -128,56 +107,11 @@ impl Test {
         match (self, leaf) {
             (Test::Exists, _) | (Test::IsNull, Leaf::Null) => true,
             (Test::IsNull, _) | (_, Leaf::Null | Leaf::Nested) => false,
-            (Test::Equals(literal), Leaf::Text(text)) => literal.text == text,
-            (Test::Equals(literal), leaf) => literal.is_json_number && literal.order_of(leaf) == Some(Ordering::Equal),
+            (Test::Equals(literal), leaf) => literal.equals(leaf),
             (Test::Ordered(orders, literal), leaf) => literal.order_of(leaf).is_some_and(|it| orders.contains(&it)),
-            (Test::Contains(part), Leaf::Text(text)) => text.to_lowercase().contains(part.as_str()),
-            (Test::Contains(part), Leaf::Integer(number)) => number.to_string().contains(part.as_str()),
-            (Test::Contains(part), Leaf::Real(number)) => number.to_string().contains(part.as_str()),
-        }
-    }
-}
-
-impl Literal {
-    fn new(text: String) -> Literal {
-        let is_json_number = serde_json::from_str::<f64>(&text).is_ok();
-        Literal { number: Number::parse(&text), exact: exact(&text), is_json_number, text }
-    }
-
-    /// Compares the leaf with this literal. A numeric literal is also compared with strings, because decimals and
-    /// Protobuf's 64-bit numbers are strings in JSON.
-    fn order_of(&self, leaf: Leaf<'_>) -> Option<Ordering> {
-        let number = match leaf {
-            Leaf::Text(text) if let Some(literal) = &self.exact => return Some(exact(text)?.cmp(literal)),
-            Leaf::Text(text) => return Some(text.cmp(self.text.as_str())),
-            Leaf::Integer(number) => Number::Integer(number),
-            Leaf::Real(number) => Number::Real(number),
-            Leaf::Null | Leaf::Nested => return None,
-        };
-        match (number, self.number?) {
-            (Number::Integer(field), Number::Integer(literal)) => Some(field.cmp(&literal)),
-            (field, literal) => field.real().partial_cmp(&literal.real()),
-        }
-    }
-}
-
-/// Reads a number of any length. With an exponent beyond that of a double, the text is more likely a hexadecimal id.
-fn exact(text: &str) -> Option<Decimal> {
-    let is_plain = || !text.contains(['e', 'E']) && serde_json::from_str::<IgnoredAny>(text).is_ok();
-    Decimal::parse(text.trim_ascii()).filter(|_| is_plain() || Number::parse(text).is_some())
-}
-
-impl Number {
-    fn parse(text: &str) -> Option<Number> {
-        // Use the same parser as for records, because the standard library may round the last digit differently.
-        let real = || serde_json::from_str::<f64>(text).ok().map(Number::Real);
-        text.parse::<i128>().ok().map(Number::Integer).or_else(real)
-    }
-
-    fn real(self) -> f64 {
-        match self {
-            Number::Integer(number) => number as f64,
-            Number::Real(number) => number,
+            (Test::Contains(part), Leaf::Text(text) | Leaf::Number(text)) => {
+                text.to_lowercase().contains(part.as_str())
+            }
         }
     }
 }
@@ -266,6 +200,39 @@ mod tests {
             let filter = Filter::parse(&format!("value.amount {condition}")).unwrap();
             let matches = |amount: &str| filter.matches(|_| vec![Some(format!(r#"{{"amount":"{amount}"}}"#).into())]);
             assert!(matches(&hit) && !matches(&miss), "{condition}");
+        }
+    }
+
+    #[test]
+    fn a_value_is_compared_in_its_own_type() {
+        for (condition, hit, miss) in [
+            ("= 100000000000000000001", "100000000000000000001", "100000000000000000002"),
+            ("> 0.1", "0.10000000000000000001", "0.100"),
+            ("= 1e400", "10e399", "1e401"),
+            ("contains 10.50", "10.50", "10.5"),
+            ("> 5", r#""Infinity""#, r#""NaN""#),
+            ("> 2030-01-31T10:30:00+01:00", r#""2030-01-31T10:00:00Z""#, r#""2030-01-31T09:00:00Z""#),
+            ("> 2030-01-31T09:00:00Z", r#""2030-01-31T09:00:00.001Z""#, r#""soon""#),
+            ("= 2030-01-31T10:00+01", r#""2030-01-31T09:00:00Z""#, r#""2030-01-31T10:00:00Z""#),
+            ("= '2030-01-31 09:00'", r#""2030-01-31T09:00:00""#, r#""2030-01-31T09:00:01""#),
+            ("<= 09:30", r#""09:30:00""#, r#""09:30:00.001""#),
+            ("> 9s", r#""10.500s""#, r#""9.000s""#),
+            ("= 1.1", "1.10", r#""1.10""#),
+        ] {
+            let filter = Filter::parse(&format!("value.a {condition}")).unwrap();
+            let matches = |json: &str| filter.matches(|_| vec![Some(format!(r#"{{"b":[1],"a": {json} }}"#).into())]);
+            assert!(matches(hit) && !matches(miss), "{condition}");
+        }
+    }
+
+    #[test]
+    fn a_path_finds_nothing_in_malformed_json() {
+        let filter = Filter::parse("value.a = 1").unwrap();
+        let deep = "[".repeat(100_000);
+        for text in
+            [r#"{"a":1,}"#, r#"{"a":1"#, r#"{"a" 1}"#, r#"{"a":1 "b":2}"#, r#"{"a":1} x"#, r#"[,{"a":1}]"#, &deep]
+        {
+            assert!(!filter.matches(|_| vec![Some(text.into())]), "{text:.20}");
         }
     }
 

@@ -1,14 +1,14 @@
-//! The records of a declared topic, as compressed blocks in a [`Spool`]. Memory holds only the list of blocks.
+//! The records of a declared topic, as blocks in a [`Spool`]. Memory holds only the list of blocks.
 //!
 //! Records are stored in their declared order, and sorted by partition just before they are written. Only then are the
 //! schema ids in their keys and the topic's number of partitions known.
 //!
 //! Sorting takes about 20 MiB of memory, and a second temporary file while the topic is written.
 
-use super::entry::Entry;
 use super::spool::Spool;
 use ottla_client::producer::partitioner::partition_of_key;
 use ottla_record::compression::{self, Compression, CompressionType};
+use ottla_seed_files::entry::Entry;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
@@ -34,6 +34,7 @@ impl Block {
     fn write(spool: &Arc<Spool>, records: &mut Vec<u8>) -> io::Result<Block> {
         let mut compressed = Vec::new();
         let is_compressed = records.len() >= COMPRESSED_BYTES_MIN
+            && spool.saves_space()
             && compression::compress(Compression::of(CompressionType::Lz4), records, &mut compressed).is_ok();
         let bytes = if is_compressed { &mut compressed } else { &mut *records };
         let sum = checksum(bytes);
@@ -44,13 +45,14 @@ impl Block {
     }
 
     fn read(&self) -> io::Result<Vec<u8>> {
-        let bytes = self.spool.read(self.position, self.length as usize)?;
-        let (bytes, _) =
+        let mut bytes = self.spool.read(self.position, self.length as usize)?;
+        let (content, _) =
             bytes.split_last_chunk::<4>().filter(|(bytes, sum)| checksum(bytes) == **sum).ok_or_else(corrupt)?;
         if !self.is_compressed {
-            return Ok(bytes.to_vec());
+            bytes.truncate(content.len());
+            return Ok(bytes);
         }
-        compression::decompress(CompressionType::Lz4, bytes, u32::MAX as usize).map_err(io::Error::other)
+        compression::decompress(CompressionType::Lz4, content, u32::MAX as usize).map_err(io::Error::other)
     }
 }
 
@@ -229,8 +231,8 @@ fn corrupt() -> io::Error {
 
 #[cfg(test)]
 mod tests {
-    use super::super::entry::Field;
     use super::*;
+    use ottla_seed_files::entry::Field;
 
     #[test]
     fn a_flipped_bit_in_any_byte_of_a_block_is_detected() {
@@ -245,6 +247,17 @@ mod tests {
                 assert_eq!(changed.read().unwrap_err().kind(), io::ErrorKind::InvalidData);
             }
         }
+    }
+
+    #[test]
+    fn blocks_are_compressed_only_while_that_may_avoid_a_file() {
+        let spool = Spool::new();
+        let write = || Block::write(&spool, &mut vec![7; BLOCK_BYTES]).unwrap();
+        let in_memory = write();
+        spool.append(&vec![0; 2 << 20]).unwrap();
+        let in_file = write();
+        assert_eq!((in_memory.is_compressed, in_file.is_compressed), (true, false));
+        assert!([in_memory, in_file].iter().all(|block| block.read().unwrap() == vec![7; BLOCK_BYTES]));
     }
 
     #[test]

@@ -3,8 +3,7 @@
 //! The submodules do the work for each byte of a seed. They are in this crate because it is optimised for speed.
 
 pub mod blocks;
-pub mod entry;
-pub mod split;
+pub mod content;
 pub mod spool;
 
 use ottla_base::ids::Uuid;
@@ -144,26 +143,6 @@ impl Topic {
 pub struct CommittedOffset {
     pub offset: i64,
     pub metadata: String,
-}
-
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct Record {
-    pub key: Option<Payload>,
-    pub value: Option<Payload>,
-    pub headers: Vec<(String, Option<Vec<u8>>)>,
-    pub partition: Option<i32>,
-    pub timestamp_ms: Option<i64>,
-    /// Set for all records of a topic with `keep_offsets`, and for no others.
-    pub offset: Option<i64>,
-    pub is_log_append_time: bool,
-}
-
-/// A key or a value.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Payload {
-    /// An index into [`Declared::schemas`]. That schema's id is put in front of the bytes once it is known.
-    pub schema: Option<usize>,
-    pub bytes: Vec<u8>,
 }
 
 #[derive(Clone, Debug)]

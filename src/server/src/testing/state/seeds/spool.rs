@@ -10,6 +10,8 @@ use tempfile::SpooledTempFile;
 
 /// A spool below this size needs no file.
 const MEMORY_BYTES_MAX: usize = 1 << 20;
+/// A file is expected to have room for this much, even on a `tmpfs`.
+const SPARE_BYTES: u64 = 256 << 20;
 
 #[derive(Debug)]
 pub struct Spool(Mutex<SpooledTempFile>);
@@ -17,6 +19,13 @@ pub struct Spool(Mutex<SpooledTempFile>);
 impl Spool {
     pub fn new() -> Arc<Spool> {
         Arc::new(Spool(Mutex::new(SpooledTempFile::new(MEMORY_BYTES_MAX))))
+    }
+
+    /// Whether the next bytes are worth compressing, which doubles the time to load them. They are if that may avoid the
+    /// file, or if the file is large.
+    pub(super) fn saves_space(&self) -> bool {
+        let mut file = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        !file.is_rolled() || file.seek(SeekFrom::End(0)).is_ok_and(|length| length >= SPARE_BYTES)
     }
 
     /// Returns the position of the appended bytes.

@@ -77,7 +77,9 @@ final class Json {
 
     private Number toNumber() {
         if (!text.matches("-?\\d+")) {
-            return new BigDecimal(text);
+            BigDecimal decimal = new BigDecimal(text);
+            // BigDecimal has no negative zero.
+            return decimal.signum() == 0 && text.startsWith("-") ? (Number) Double.valueOf(-0.0) : decimal;
         }
         BigInteger integer = new BigInteger(text);
         return integer.bitLength() < Long.SIZE ? Long.valueOf(integer.longValue()) : integer;

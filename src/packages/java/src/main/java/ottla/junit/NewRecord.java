@@ -1,5 +1,6 @@
 package ottla.junit;
 
+import java.time.Instant;
 import java.util.Map;
 
 /**
@@ -39,6 +40,11 @@ public final class NewRecord {
     /** By default, the key chooses the partition. */
     public NewRecord partition(int partition) {
         return new NewRecord(fields.with("partition", partition));
+    }
+
+    /** By default, the timestamp is the broker's time. */
+    public NewRecord timestamp(Instant timestamp) {
+        return new NewRecord(fields.with("timestamp", timestamp.toEpochMilli()));
     }
 
     Map<String, Object> fieldsFor(String topic) {

@@ -48,10 +48,11 @@ public final class StoredRecord {
 
     /**
      * The decoded value. JSON, also from Avro, Protobuf or JSON Schema, has the types Map, List, String, Boolean, Long,
-     * BigInteger and BigDecimal. Other text is a String, and other bytes are a {@code byte[]}.
+     * BigInteger and BigDecimal, and -0.0 is a Double. Other text is a String, and other bytes are a {@code byte[]}.
      *
      * @param path names and indexes that select a part, as in {@code value("items", 0, "sku")}
-     * @throws IllegalStateException if the value's schema cannot decode it
+     * @throws IllegalStateException if the value's schema cannot decode it, or if it has no schema id although the
+     *     subject TOPIC-value exists
      * @throws AssertionError if there is no such part
      */
     public Object value(Object... path) {
@@ -68,9 +69,18 @@ public final class StoredRecord {
         return bytesOf(record.get("value"));
     }
 
-    /** The text of the decoded value, for your own JSON library. It is null if the value is not JSON. */
+    /**
+     * The text of the decoded value, for your own JSON library. It is null if the value is not JSON.
+     *
+     * @throws IllegalStateException as {@link #value} does
+     */
     public String valueJson() {
-        return jsonOf("value");
+        return decodedJson("value");
+    }
+
+    /** The id of the registered schema that the value was written with, or null. */
+    public Integer valueSchemaId() {
+        return schemaIdOf("value");
     }
 
     /** As {@link #value}, for the key. */
@@ -90,7 +100,12 @@ public final class StoredRecord {
 
     /** As {@link #valueJson}, for the key. */
     public String keyJson() {
-        return jsonOf("key");
+        return decodedJson("key");
+    }
+
+    /** As {@link #valueSchemaId}, for the key. */
+    public Integer keySchemaId() {
+        return schemaIdOf("key");
     }
 
     /** The headers as text. Of a repeated name, it has the last. */
@@ -129,17 +144,30 @@ public final class StoredRecord {
     }
 
     private Object decode(String name) {
-        String reason = record.get(name).get("decode_error").text();
-        if (reason.isEmpty()) {
-            try {
-                String json = jsonOf(name);
-                return json == null ? textOrBytes(bytesOf(record.get(name))) : Json.parse(json).toJava();
-            } catch (IOException error) {
-                reason = error.getMessage();
-            }
+        String json = decodedJson(name);
+        try {
+            return json == null ? textOrBytes(bytesOf(record.get(name))) : Json.parse(json).toJava();
+        } catch (IOException error) {
+            throw undecodable(name, error.getMessage());
         }
-        throw new IllegalStateException("the " + name + " at offset " + offset() + " of " + topic + "-" + partition()
+    }
+
+    private String decodedJson(String name) {
+        String reason = record.get(name).get("decode_error").text();
+        if (!reason.isEmpty()) {
+            throw undecodable(name, reason);
+        }
+        return jsonOf(name);
+    }
+
+    private IllegalStateException undecodable(String name, String reason) {
+        return new IllegalStateException("the " + name + " at offset " + offset() + " of " + topic + "-" + partition()
                 + " cannot be decoded: " + reason);
+    }
+
+    private Integer schemaIdOf(String name) {
+        Json id = record.get(name).get("schema_id");
+        return id.isNull() ? null : Integer.valueOf(id.text());
     }
 
     private String jsonOf(String name) {

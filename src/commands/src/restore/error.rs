@@ -1,0 +1,205 @@
+//! The reasons why a restore fails. No message contains credentials or the content of a record.
+
+use crate::own_command::with_causes;
+use crate::words::{bytes, counted, some_of};
+use ottla_base::errors::codes;
+use ottla_client::{Error, TopicPartition};
+use ottla_seed_files::error::LoadError;
+use std::fmt;
+
+pub(super) type Result<T> = std::result::Result<T, RestoreError>;
+
+const ELSEWHERE: &str = "Restore under another name with --as, or only other topics with --topic. To replace it, stop \
+                         its producers and delete it";
+
+#[derive(Debug)]
+pub(super) enum RestoreError {
+    Client(Error),
+    Load(Box<LoadError>),
+    Denied { operation: &'static str, resource: String },
+    NoMatch { pattern: String, names: Vec<String> },
+    SeveralForOneName { count: usize },
+    Masked { topic: String },
+    InvalidSetting { topic: String, why: String },
+    Expired { topic: String, retention_ms: i64, age_ms: i64 },
+    TooLarge { topic: String, retention_bytes: i64, partition_bytes: u64 },
+    Partitions { topic: String, found: usize, wanted: usize },
+    FewReplicas { topic: String, found: usize, wanted: usize },
+    OtherRestore { topic: String },
+    OtherRecords { partition: TopicPartition },
+    Restamped { topic: String },
+    Truncated { partition: TopicPartition },
+    FilesChanged { topic: String },
+    Rejected { topic: String, cause: Error },
+    Replicas { topic: String, cause: Error },
+    LiveGroup { group: String },
+    Schema(SchemaError),
+}
+
+#[derive(Debug)]
+pub(super) enum SchemaError {
+    NoRegistry { topic: String },
+    NotCopied { topic: String, records: usize },
+    Missing { id: String, subject: String },
+    Differs { id: String, subject: String },
+}
+
+impl RestoreError {
+    /// Explains a failure to do `what` with `resource`, which needs the permission `operation`.
+    pub(super) fn of_request(cause: Error, what: &str, operation: &'static str, resource: String) -> RestoreError {
+        match cause.code {
+            codes::TOPIC_AUTHORIZATION_FAILED | codes::GROUP_AUTHORIZATION_FAILED => {
+                RestoreError::Denied { operation, resource }
+            }
+            _ => Error::kafka(format!("Cannot {what} {resource}")).caused_by(cause).into(),
+        }
+    }
+}
+
+impl From<Error> for RestoreError {
+    fn from(error: Error) -> RestoreError {
+        RestoreError::Client(error)
+    }
+}
+
+impl From<SchemaError> for RestoreError {
+    fn from(error: SchemaError) -> RestoreError {
+        RestoreError::Schema(error)
+    }
+}
+
+impl From<LoadError> for RestoreError {
+    fn from(error: LoadError) -> RestoreError {
+        RestoreError::Load(Box::new(error))
+    }
+}
+
+impl fmt::Display for RestoreError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Client(error) => f.write_str(&with_causes(error)),
+            Self::Load(error) => write!(f, "{error}"),
+            Self::Denied { operation, resource } => write!(
+                f,
+                "The permission {operation} on {resource} is missing. Grant it with kafka-acls, or name another user \
+                 in --command-config"
+            ),
+            Self::NoMatch { pattern, names } => {
+                write!(f, "No topic of the copy matches --topic {pattern}. It has {}", some_of(names))
+            }
+            Self::SeveralForOneName { count } => {
+                write!(f, "--as needs one topic, but {count} are selected. Choose one with --topic")
+            }
+            Self::Masked { topic } => write!(
+                f,
+                "Topic {topic} is masked in the copy, so it does not have the original records. To write the masked \
+                 ones, add --allow masked"
+            ),
+            Self::InvalidSetting { topic, why } => {
+                write!(f, "A setting of topic {topic} is invalid: {why}. Set it with --config")
+            }
+            Self::Expired { topic, retention_ms, age_ms } => write!(
+                f,
+                "The oldest record for topic {topic} is {} old, so retention.ms={retention_ms} would delete records \
+                 right after the restore. To keep them, add --config retention.ms=-1. To let them expire, add --allow \
+                 expiry",
+                age(*age_ms)
+            ),
+            Self::TooLarge { topic, retention_bytes, partition_bytes } => write!(
+                f,
+                "A partition of topic {topic} takes about {} without compression, so retention.bytes={retention_bytes} \
+                 may delete records right after the restore. To keep them, add --config retention.bytes=-1. To let \
+                 them expire, add --allow expiry",
+                bytes(*partition_bytes)
+            ),
+            Self::Partitions { topic, found, wanted } => write!(
+                f,
+                "Topic {topic} exists with {}, but the copy has {wanted}. {ELSEWHERE}",
+                counted(found, "partition")
+            ),
+            Self::FewReplicas { topic, found, wanted } => write!(
+                f,
+                "Topic {topic} exists with {}, but should have {wanted}. Stop its clients and delete it, or \
+                 restore it alone with --replication-factor {found}",
+                counted(found, "replica")
+            ),
+            Self::OtherRestore { topic } => write!(
+                f,
+                "Topic {topic} has an unfinished restore of other records. Repeat that command with the same copy and \
+                 --until, which must be a time and not an age. Or delete the topic, and start again"
+            ),
+            Self::OtherRecords { partition: TopicPartition { topic, partition } } => write!(
+                f,
+                "Topic {topic} has, or once had, other records than those of this restore, in partition {partition}. \
+                 {ELSEWHERE}"
+            ),
+            Self::Restamped { topic } => write!(
+                f,
+                "A broker has replaced the timestamps of restored records, because topic {topic} had \
+                 message.timestamp.type=LogAppendTime. Pause whatever manages its settings, delete it, and start again"
+            ),
+            Self::Truncated { partition } => write!(
+                f,
+                "{partition} is missing restored records, because its log was truncated or the topic was recreated. \
+                 Run the command again"
+            ),
+            Self::FilesChanged { topic } => write!(
+                f,
+                "The copy's files changed during the restore, so topic {topic} may have wrong records. Delete it, and \
+                 start again"
+            ),
+            Self::Rejected { topic, cause } => write!(
+                f,
+                "The cluster rejects the settings of topic {topic}: {}. Change them with --config or --delete-config",
+                with_causes(cause)
+            ),
+            Self::Replicas { topic, cause } => {
+                write!(f, "Cannot create topic {topic}: {}. Add --replication-factor", with_causes(cause))
+            }
+            Self::LiveGroup { group } => write!(
+                f,
+                "Group {group} has active members, so its offsets cannot be set. Stop its consumers and run the \
+                 command again, or add --no-groups"
+            ),
+            Self::Schema(error) => write!(f, "{error}"),
+        }
+    }
+}
+
+impl fmt::Display for SchemaError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoRegistry { topic } => write!(
+                f,
+                "The records of topic {topic} have schema ids. Add --schema-registry URL to check that they mean the \
+                 same in this cluster, or add --allow unchecked-schemas"
+            ),
+            Self::NotCopied { topic, records } => write!(
+                f,
+                "Topic {topic} seems to have schema ids in {} whose schemas are not in the copy, so they cannot be \
+                 checked. If this cluster uses the source's registry, or they are plain binary data, add --allow \
+                 unchecked-schemas",
+                counted(records, "record")
+            ),
+            Self::Missing { id, subject } => write!(
+                f,
+                "The schema registry has no schema {id}, which the records use for subject {subject}. Check \
+                 --schema-registry, or import the list schemas of the copy's seed.yaml: restart one Ottla broker with a \
+                 --seed that has only that list, or register each with its id in the registry's IMPORT mode"
+            ),
+            Self::Differs { id, subject } => write!(
+                f,
+                "Schema {id} of the registry differs from that of subject {subject} in the copy, so consumers would \
+                 misread the records. Check --schema-registry"
+            ),
+        }
+    }
+}
+
+impl std::error::Error for RestoreError {}
+
+fn age(ms: i64) -> String {
+    let units = [(86_400_000, "day"), (3_600_000, "hour"), (60_000, "minute")];
+    let (unit_ms, unit) = units.into_iter().find(|(unit_ms, _)| ms >= 2 * unit_ms).unwrap_or((1000, "second"));
+    counted(ms / unit_ms, unit)
+}

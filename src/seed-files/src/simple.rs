@@ -1,0 +1,356 @@
+//! Parses a record of a records file in one pass, if it has one of the usual forms. Pure.
+//!
+//! Invariant: a record that is accepted here means the same to the general reader in `json`. That one gets every other
+//! record, so it alone reports errors.
+
+use crate::entry::Header;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
+use std::borrow::Cow;
+use std::mem::take;
+use std::ops::Range;
+
+const DEPTH_MAX: usize = 32;
+/// Duplicate keys are found by comparing all pairs.
+const KEYS_MAX: usize = 64;
+
+/// The fields of a record, which are not yet checked against its topic.
+#[derive(Debug, Default)]
+pub(crate) struct Simple<'a> {
+    pub key: Option<Data<'a>>,
+    pub value: Option<Data<'a>>,
+    pub headers: Vec<Header<'a>>,
+    pub partition: Option<i64>,
+    pub offset: Option<i64>,
+    pub timestamp_ms: Option<i64>,
+    pub is_log_append_time: Option<bool>,
+}
+
+#[derive(Debug)]
+pub(crate) enum Data<'a> {
+    /// The contents of a string.
+    Text(Cow<'a, [u8]>),
+    /// Any other value, as compact JSON.
+    Json(Vec<u8>),
+    /// Decoded base64, to which no schema applies.
+    Bytes(Vec<u8>),
+}
+
+impl<'a> Data<'a> {
+    pub(crate) fn into_bytes(self) -> Cow<'a, [u8]> {
+        match self {
+            Data::Text(text) => text,
+            Data::Json(bytes) | Data::Bytes(bytes) => bytes.into(),
+        }
+    }
+}
+
+/// Its methods return `None` for whatever is invalid or unusual. The buffers are reused between records.
+#[derive(Debug, Default)]
+pub(crate) struct Parser<'a> {
+    rest: &'a [u8],
+    unescaped: Vec<u8>,
+    json: Vec<u8>,
+    /// The keys of the objects that are open in `json`.
+    keys: Vec<Range<usize>>,
+}
+
+impl<'a> Parser<'a> {
+    /// Returns the record with which `text` begins, and its length.
+    pub(crate) fn record(&mut self, text: &'a str) -> Option<(Simple<'a>, usize)> {
+        const VALUE: u8 = 1;
+        self.rest = text.as_bytes();
+        let (mut record, mut seen) = (Simple::default(), 0);
+        self.items(*b"{}", |this| {
+            let field = match &*this.name()? {
+                b"value" => this.data().map(|it| record.value = it).and(Some(VALUE)),
+                b"value_base64" => this.base64().map(|it| record.value = Some(Data::Bytes(it))).and(Some(VALUE)),
+                b"key" => this.data().map(|it| record.key = it).and(Some(2)),
+                b"key_base64" => this.base64().map(|it| record.key = Some(Data::Bytes(it))).and(Some(2)),
+                b"headers" => this.headers(&mut record.headers).and(Some(4)),
+                b"partition" => this.integer().map(|it| record.partition = Some(it)).and(Some(8)),
+                b"offset" => this.integer().map(|it| record.offset = Some(it)).and(Some(16)),
+                b"timestamp" => this.integer().map(|it| record.timestamp_ms = Some(it)).and(Some(32)),
+                b"timestamp_type" => this.timestamp_type().map(|it| record.is_log_append_time = Some(it)).and(Some(64)),
+                b"topic" => this.string().and(Some(128)),
+                _ => None,
+            }?;
+            (seen & field == 0).then(|| seen |= field)
+        })?;
+        (seen & VALUE != 0).then_some((record, text.len() - self.rest.len()))
+    }
+
+    /// Returns whether it is `LogAppendTime`.
+    fn timestamp_type(&mut self) -> Option<bool> {
+        match &*self.string()? {
+            b"CreateTime" => Some(false),
+            b"LogAppendTime" => Some(true),
+            _ => None,
+        }
+    }
+
+    fn headers(&mut self, headers: &mut Vec<Header<'a>>) -> Option<()> {
+        if self.rest.starts_with(b"[") {
+            return self.items(*b"[]", |this| this.header().map(|it| headers.push(it)));
+        }
+        self.items(*b"{}", |this| {
+            let (name, value) = (as_text(this.name()?)?, this.data()?.map(Data::into_bytes));
+            let is_new = headers.len() < KEYS_MAX && headers.iter().all(|(earlier, _)| *earlier != name);
+            is_new.then(|| headers.push((name, value)))
+        })
+    }
+
+    fn header(&mut self) -> Option<Header<'a>> {
+        self.token(b'{')?;
+        self.name().filter(|name| **name == *b"key")?;
+        let key = as_text(self.string()?)?;
+        self.token(b',')?;
+        let value = match &*self.name()? {
+            b"value" => self.data()?.map(Data::into_bytes),
+            b"value_base64" => Some(self.base64()?.into()),
+            _ => return None,
+        };
+        self.token(b'}').map(|()| (key, value))
+    }
+
+    /// The inner `None` is JSON's null.
+    fn data(&mut self) -> Option<Option<Data<'a>>> {
+        if self.rest.starts_with(b"\"") {
+            return self.string().map(|text| Some(Data::Text(text)));
+        }
+        let mut json = take(&mut self.json);
+        json.clear();
+        self.keys.clear();
+        self.compact(&mut json, 0)?;
+        let data = (json != b"null").then(|| Data::Json(json.clone()));
+        self.json = json;
+        Some(data)
+    }
+
+    /// Appends a value as `Value::json` would write it.
+    fn compact(&mut self, out: &mut Vec<u8>, depth: usize) -> Option<()> {
+        let brackets = match self.rest.first()? {
+            b'"' => return self.requote(out),
+            b'{' if depth < DEPTH_MAX => *b"{}",
+            b'[' if depth < DEPTH_MAX => *b"[]",
+            _ => return self.scalar().map(|text| out.extend_from_slice(text)),
+        };
+        let outer_keys = self.keys.len();
+        out.push(brackets[0]);
+        self.items(brackets, |this| {
+            if brackets[0] == b'{' {
+                let start = out.len();
+                this.requote(out)?;
+                this.token(b':')?;
+                let earlier = &this.keys[outer_keys..];
+                if earlier.len() == KEYS_MAX || earlier.iter().any(|key| out[key.clone()] == out[start..]) {
+                    return None;
+                }
+                this.keys.push(start..out.len());
+                out.push(b':');
+            }
+            this.compact(out, depth + 1).map(|()| out.push(b','))
+        })?;
+        self.keys.truncate(outer_keys);
+        out.pop_if(|last| *last == b',');
+        out.push(brackets[1]);
+        Some(())
+    }
+
+    /// Appends a string with the escapes that serde_json chooses.
+    fn requote(&mut self, out: &mut Vec<u8>) -> Option<()> {
+        let start = self.rest;
+        match self.string()? {
+            Cow::Borrowed(text) => out.extend_from_slice(&start[..text.len() + 2]),
+            Cow::Owned(text) => serde_json::to_writer(out, str::from_utf8(&text).ok()?).ok()?,
+        }
+        Some(())
+    }
+
+    /// Calls `item` at the start of each item between the brackets.
+    fn items(&mut self, [open, close]: [u8; 2], mut item: impl FnMut(&mut Self) -> Option<()>) -> Option<()> {
+        self.token(open)?;
+        if self.token(close).is_some() {
+            return Some(());
+        }
+        loop {
+            item(self)?;
+            if self.token(b',').is_none() {
+                return self.token(close);
+            }
+        }
+    }
+
+    /// Reads a key and its colon.
+    fn name(&mut self) -> Option<Cow<'a, [u8]>> {
+        let name = self.string()?;
+        self.token(b':').map(|()| name)
+    }
+
+    /// Skips one byte, and the white space around it.
+    fn token(&mut self, byte: u8) -> Option<()> {
+        self.rest = skip_space(skip_space(self.rest).strip_prefix(&[byte])?);
+        Some(())
+    }
+
+    /// Reads a number, a boolean or null.
+    fn scalar(&mut self) -> Option<&'a [u8]> {
+        let start = self.rest;
+        match start {
+            [b't', b'r', b'u', b'e', rest @ ..]
+            | [b'f', b'a', b'l', b's', b'e', rest @ ..]
+            | [b'n', b'u', b'l', b'l', rest @ ..] => self.rest = rest,
+            _ => {
+                self.whole_part()?;
+                if let [b'.', rest @ ..] = self.rest {
+                    self.rest = skip_digits(rest)?;
+                }
+                if let [b'e' | b'E', b'+' | b'-', rest @ ..] | [b'e' | b'E', rest @ ..] = self.rest {
+                    self.rest = skip_digits(rest)?;
+                }
+            }
+        }
+        Some(&start[..start.len() - self.rest.len()])
+    }
+
+    /// A fraction stays unread, so that the caller does not find its next token.
+    fn integer(&mut self) -> Option<i64> {
+        let sign = if self.rest.starts_with(b"-") { -1 } else { 1 };
+        let digits = self.whole_part().filter(|digits| digits.len() <= i64::MAX.ilog10() as usize)?;
+        Some(sign * digits.iter().fold(0, |sum, digit| sum * 10 + i64::from(digit - b'0')))
+    }
+
+    /// Skips a sign, and returns the digits after it.
+    fn whole_part(&mut self) -> Option<&'a [u8]> {
+        let start = self.rest.strip_prefix(b"-").unwrap_or(self.rest);
+        self.rest = start.strip_prefix(b"0").or_else(|| skip_digits(start))?;
+        Some(&start[..start.len() - self.rest.len()])
+    }
+
+    fn base64(&mut self) -> Option<Vec<u8>> {
+        decode_base64(&self.string()?)
+    }
+
+    fn string(&mut self) -> Option<Cow<'a, [u8]>> {
+        let text = self.rest.strip_prefix(b"\"")?;
+        let mut length = 0;
+        while special_bytes(word(&text[length..])) == 0 {
+            length += 8;
+        }
+        length += plain_bytes(word(&text[length..]));
+        match text.split_at(length) {
+            (plain, [b'"', rest @ ..]) => {
+                self.rest = rest;
+                Some(plain.into())
+            }
+            (plain, rest) => self.unescape(plain, rest).map(Cow::Owned),
+        }
+    }
+
+    /// Reads the `rest` of a string that began with `plain`.
+    fn unescape(&mut self, plain: &[u8], mut rest: &'a [u8]) -> Option<Vec<u8>> {
+        let mut out = take(&mut self.unescaped);
+        out.clear();
+        out.extend_from_slice(plain);
+        loop {
+            // Copying an entire word and truncating is faster than a copy of variable length.
+            let word = word(rest);
+            let length = plain_bytes(word);
+            out.extend_from_slice(&word.to_le_bytes());
+            out.truncate(out.len() - (8 - length));
+            rest = match &rest[length..] {
+                more if length == 8 => more,
+                [b'"', more @ ..] => {
+                    self.rest = more;
+                    self.unescaped = out;
+                    return Some(self.unescaped.clone());
+                }
+                [b'\\', b'u', more @ ..] => {
+                    let (letter, more) = escaped_char(more)?;
+                    out.extend_from_slice(letter.encode_utf8(&mut [0; 4]).as_bytes());
+                    more
+                }
+                [b'\\', letter, more @ ..] => {
+                    out.push(escaped_byte(*letter)?);
+                    more
+                }
+                _ => return None,
+            };
+        }
+    }
+}
+
+/// Padding is optional.
+pub(crate) fn decode_base64(text: &[u8]) -> Option<Vec<u8>> {
+    let length = text.iter().rposition(|byte| *byte != b'=').map_or(0, |last| last + 1);
+    STANDARD_NO_PAD.decode(&text[..length]).ok()
+}
+
+fn as_text(bytes: Cow<'_, [u8]>) -> Option<Cow<'_, str>> {
+    match bytes {
+        Cow::Borrowed(bytes) => str::from_utf8(bytes).ok().map(Cow::Borrowed),
+        Cow::Owned(bytes) => String::from_utf8(bytes).ok().map(Cow::Owned),
+    }
+}
+
+fn skip_space(mut text: &[u8]) -> &[u8] {
+    while let [b' ' | b'\n' | b'\r' | b'\t', rest @ ..] = text {
+        text = rest;
+    }
+    text
+}
+
+/// Skips at least one digit.
+fn skip_digits(text: &[u8]) -> Option<&[u8]> {
+    let count = text.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    (count > 0).then(|| &text[count..])
+}
+
+fn escaped_byte(letter: u8) -> Option<u8> {
+    match letter {
+        b'"' | b'\\' | b'/' => Some(letter),
+        b'n' => Some(b'\n'),
+        b'r' => Some(b'\r'),
+        b't' => Some(b'\t'),
+        b'b' => Some(8),
+        b'f' => Some(12),
+        _ => None,
+    }
+}
+
+/// Reads what follows `\u`: four digits, and a second escape if those are half of a surrogate pair.
+fn escaped_char(text: &[u8]) -> Option<(char, &[u8])> {
+    let (first, rest) = code_unit(text)?;
+    if let Some(letter) = char::from_u32(first.into()) {
+        return Some((letter, rest));
+    }
+    let (second, rest) = code_unit(rest.strip_prefix(b"\\u")?)?;
+    Some((char::decode_utf16([first, second]).next()?.ok()?, rest))
+}
+
+fn code_unit(text: &[u8]) -> Option<(u16, &[u8])> {
+    let (digits, rest) = text.split_first_chunk::<4>()?;
+    let unit = digits.iter().try_fold(0, |sum, digit| Some(sum * 16 + char::from(*digit).to_digit(16)?))?;
+    Some((unit as u16, rest))
+}
+
+/// Returns the first eight bytes. Missing ones are zero, which no string may contain.
+fn word(text: &[u8]) -> u64 {
+    match text.first_chunk() {
+        Some(bytes) => u64::from_le_bytes(*bytes),
+        None => text.iter().rev().fold(0, |word, byte| (word << 8) | u64::from(*byte)),
+    }
+}
+
+/// Counts the bytes before the first special one.
+fn plain_bytes(word: u64) -> usize {
+    special_bytes(word).trailing_zeros() as usize / 8
+}
+
+/// Sets a bit in the lowest byte that is below a space, a quote or a backslash, and none in the bytes below it.
+fn special_bytes(word: u64) -> u64 {
+    const ONES: u64 = u64::MAX / 255;
+    // A subtraction sets the high bit of an ASCII byte only if it underflows.
+    let equal = |byte: u8| (word ^ (ONES * u64::from(byte))).wrapping_sub(ONES);
+    (word.wrapping_sub(ONES * 0x20) | equal(b'"') | equal(b'\\')) & !word & (ONES * 0x80)
+}
