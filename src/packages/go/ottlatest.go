@@ -52,7 +52,7 @@ func (o Options) flags(chaos chaos, registryPort string) []string {
 	if o.SchemaRegistry || cmp.Or(registryPort, "0") != "0" {
 		flags = append(flags, "--schema-registry="+registryPort)
 	}
-	for _, topic := range strings.Fields(o.Topics) {
+	for topic := range strings.FieldsSeq(o.Topics) {
 		flags = append(flags, "--topic="+topic)
 	}
 	if o.Seed != "" {

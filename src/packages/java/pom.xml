@@ -5,7 +5,7 @@
   <groupId>ottla</groupId>
   <artifactId>ottla-junit</artifactId>
   <version>0.0.0</version>
-  <description>A Kafka broker for tests: the binary, a JUnit 5 extension, and an annotation for Spring</description>
+  <description>A Kafka broker for tests: the binary, a JUnit extension, and an annotation for Spring</description>
   <licenses>
     <license><name>Apache-2.0</name></license>
   </licenses>
@@ -14,7 +14,7 @@
     <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter-api</artifactId>
-      <version>5.13.4</version>
+      <version>6.1.3</version>
       <optional>true</optional>
     </dependency>
     <!-- Only @EmbeddedOttla and tests that have a Spring context load these, from the user's own dependencies. -->

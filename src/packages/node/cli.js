@@ -7,7 +7,7 @@ const { constants } = require("node:os");
 const { packed } = require("./packed");
 const { system } = require("./system");
 
-// Node.js 20 cannot replace itself by another program, so it stays, and passes signals and the exit code on.
+// process.execve is experimental and missing on Windows, so this process stays and forwards signals and the exit code.
 for (const signal of system.forwardedSignals) process.on(signal, () => child.kill(signal));
 for (const signal of system.sharedSignals) process.on(signal, () => {});
 const child = spawn(packed(), process.argv.slice(2), { stdio: "inherit" });

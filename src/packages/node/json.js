@@ -1,28 +1,26 @@
-// JSON whose numbers are never rounded. Node.js 20 gives neither a reviver nor a replacer access to a number's digits.
+// JSON whose numbers are never rounded.
 "use strict";
 
-const { randomUUID } = require("node:crypto");
 const { types } = require("node:util");
 
-// An integer passes through JSON.parse and JSON.stringify as a string with this prefix, which no record can contain.
-const BIGINT = randomUUID();
-const QUOTED_BIGINT = new RegExp(`"${BIGINT}(-?\\d+)"`, "g");
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
-/**
- * An unsafe integer becomes a BigInt, and any other number that a double cannot hold becomes a string.
- * @param {string} json
- */
+/** @param {string} json */
 function parse(json) {
-  const exact = json.replace(STRING_OR_NUMBER, (token) => {
-    if (token[0] === '"') return token;
-    if (/^-?\d+$/.test(token)) return Number.isSafeInteger(Number(token)) ? token : `"${BIGINT}${token}"`;
-    return significantDigits(token) === significantDigits(`${Number(token)}`) ? token : `"${token}"`;
-  });
-  if (exact === json) return JSON.parse(json);
-  return JSON.parse(exact, (_, value) =>
-    typeof value === "string" && value.startsWith(BIGINT) ? BigInt(value.slice(BIGINT.length)) : value,
-  );
+  // A reviver overflows the stack on deeply nested JSON, so it runs only if a number needs it.
+  const isRounded = (/** @type {string} */ token) => token[0] !== '"' && typeof exactNumber(token) !== "number";
+  if (!json.match(STRING_OR_NUMBER)?.some(isRounded)) return JSON.parse(json);
+  return JSON.parse(json, (_, value, { source = "" }) => (typeof value === "number" ? exactNumber(source) : value));
+}
+
+/**
+ * An unsafe integer becomes a BigInt, and any other number that a double cannot hold stays a string.
+ * @param {string} source
+ */
+function exactNumber(source) {
+  const number = Number(source);
+  if (/^-?\d+$/.test(source)) return Number.isSafeInteger(number) ? number : BigInt(source);
+  return significantDigits(source) === significantDigits(`${number}`) ? number : source;
 }
 
 /** @param {string} number */
@@ -36,8 +34,8 @@ function significantDigits(number) {
  */
 function stringify(value) {
   const json = JSON.stringify(value, function (name, each) {
-    if (typeof each === "bigint") return `${BIGINT}${each}`;
-    if (Object.is(each, -0)) return `${BIGINT}-0`;
+    if (typeof each === "bigint") return JSON.rawJSON(`${each}`);
+    if (Object.is(each, -0)) return JSON.rawJSON("-0");
     if (types.isMap(each)) return Object.fromEntries(each);
     if (types.isSet(each)) return [...each];
     if (typeof each === "number" && !Number.isFinite(each)) throw new TypeError(`${each} cannot be written as JSON`);
@@ -45,7 +43,7 @@ function stringify(value) {
     return each;
   });
   if (json === undefined) throw new TypeError(`a ${typeof value} cannot be written as JSON`);
-  return json.replace(QUOTED_BIGINT, "$1");
+  return json;
 }
 
 module.exports = { parse, stringify };

@@ -1,7 +1,5 @@
 """A Kafka broker for tests: `with ottla.Broker() as broker:`, or the pytest fixture `ottla_broker`."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import subprocess

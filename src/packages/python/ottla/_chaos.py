@@ -1,7 +1,5 @@
 """Chooses the chaos settings of a broker from its options, $OTTLA_CHAOS and $OTTLA_CHAOS_ONLY."""
 
-from __future__ import annotations
-
 import os
 import re
 import secrets

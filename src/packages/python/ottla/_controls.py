@@ -1,7 +1,5 @@
 """The test controls of a broker or cluster: a client of /control/ on the admin listener."""
 
-from __future__ import annotations
-
 import base64
 import json
 import threading

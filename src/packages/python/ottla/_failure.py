@@ -1,7 +1,5 @@
 """What a test run shows of its brokers: failure reports and the web UI."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -1,7 +1,5 @@
 """Records as `records` returns them, and the fields in which `records` and `produce` send Python's values."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Iterable, Mapping
@@ -82,7 +80,7 @@ class Record:
     def __repr__(self) -> str:
         try:
             key, value = self.key, self.value
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             key, value = self.key_bytes, self.value_bytes
         headers = f", headers={self.headers!r}" if self.raw_headers else ""
         return f"Record({self.topic}-{self.partition}@{self.offset}, key={key!r}, value={value!r}{headers})"

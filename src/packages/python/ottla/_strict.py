@@ -1,7 +1,5 @@
 """Chooses strict mode."""
 
-from __future__ import annotations
-
 import os
 
 

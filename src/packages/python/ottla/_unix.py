@@ -1,7 +1,5 @@
 """Processes and the terminal on Linux and macOS. `_windows` has the same names."""
 
-from __future__ import annotations
-
 import os
 import select
 import subprocess

@@ -1,7 +1,5 @@
 """Processes and the console on Windows. `_unix` has the same names."""
 
-from __future__ import annotations
-
 import ctypes
 import msvcrt
 import os

@@ -128,19 +128,16 @@ impl Process {
         self.wait_for_end_of_output();
     }
 
-    fn spawn(command: Command, output: Output) -> io::Result<Process> {
+    fn spawn(mut command: Command, output: Output) -> io::Result<Process> {
+        let (reader, writer) = io::pipe()?;
+        command.stdout(writer.try_clone()?).stderr(writer);
+        system::allow_stop(&mut command);
         let (sender, spawned) = mpsc::channel();
         let parent = thread::Builder::new().name("ottla".to_owned()).spawn(move || {
-            let (child, readers) = match system::spawn_server(command) {
-                Ok((child, readers)) => (Ok(child), readers),
-                Err(error) => (Err(error), Vec::new()),
-            };
-            let _ = sender.send(child);
-            thread::scope(|scope| {
-                for reader in readers {
-                    scope.spawn(|| collect(reader, &output));
-                }
-            });
+            let _ = sender.send(command.spawn());
+            // The command would keep the pipe open.
+            drop(command);
+            collect(reader, &output);
         })?;
         Ok(Process { child: spawned.recv().map_err(io::Error::other)??, parent })
     }

@@ -1,9 +1,6 @@
 //! Processes and the terminal on Linux and macOS. The module `windows` has the same items.
 
 use std::ffi::OsStr;
-use std::io::{self, Read};
-use std::os::fd::OwnedFd;
-use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 
@@ -18,12 +15,8 @@ pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// Returns the server and its outputs. The command is consumed, because it would keep them open.
-pub(crate) fn spawn_server(mut command: Command) -> io::Result<(Child, Vec<Box<dyn Read + Send>>)> {
-    let (reader, writer) = UnixStream::pair()?;
-    command.stdout(OwnedFd::from(writer.try_clone()?)).stderr(OwnedFd::from(writer));
-    Ok((command.spawn()?, vec![Box::new(reader)]))
-}
+/// A signal stops the server, which needs no preparation.
+pub(crate) fn allow_stop(_server: &mut Command) {}
 
 pub(crate) fn request_stop(server: &mut Child) {
     // The standard library sends only SIGKILL, after which the data would stay.

@@ -2,7 +2,6 @@
 
 use std::env;
 use std::ffi::OsStr;
-use std::io::{self, Read};
 use std::os::windows::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 
@@ -20,12 +19,9 @@ pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// Returns the server and its outputs. A single pipe for both would need Rust 1.87.
-pub(crate) fn spawn_server(mut command: Command) -> io::Result<(Child, Vec<Box<dyn Read + Send>>)> {
-    command.env("OTTLA_STOP_WITH_STDIN", "1").stdin(Stdio::piped());
-    let mut server = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-    let (stdout, stderr) = server.stdout.take().zip(server.stderr.take()).ok_or(io::ErrorKind::BrokenPipe)?;
-    Ok((server, vec![Box::new(stdout), Box::new(stderr)]))
+/// Makes the server obey [`request_stop`].
+pub(crate) fn allow_stop(server: &mut Command) {
+    server.env("OTTLA_STOP_WITH_STDIN", "1").stdin(Stdio::piped());
 }
 
 pub(crate) fn request_stop(server: &mut Child) {

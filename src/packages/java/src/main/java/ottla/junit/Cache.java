@@ -3,13 +3,13 @@ package ottla.junit;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.OutputStream;
-import java.math.BigInteger;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
 import java.security.DigestInputStream;
 import java.security.MessageDigest;
 import java.security.NoSuchAlgorithmException;
+import java.util.HexFormat;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 
@@ -56,7 +56,7 @@ final class Cache {
     static String digest(InputStream content) throws IOException {
         try (content; var reader = new DigestInputStream(content, MessageDigest.getInstance("SHA-256"))) {
             reader.transferTo(OutputStream.nullOutputStream());
-            return String.format("%064x", new BigInteger(1, reader.getMessageDigest().digest()));
+            return HexFormat.of().formatHex(reader.getMessageDigest().digest());
         } catch (NoSuchAlgorithmException error) {
             throw new IllegalStateException(error);
         }

@@ -401,7 +401,6 @@ public abstract class Controls {
         String url = runningUrl()
                 .orElseThrow(() -> new IllegalStateException("no broker runs that could take a test control"));
         try {
-            // Not java.net.http: in Java 11 it drops a 401 that has no WWW-Authenticate, and so the broker's message.
             var http = (HttpURLConnection) URI.create(url + "/control/" + path).toURL().openConnection(Proxy.NO_PROXY);
             http.setRequestMethod(method);
             http.setConnectTimeout(PATIENCE_MS);

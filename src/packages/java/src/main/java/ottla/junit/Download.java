@@ -212,8 +212,8 @@ final class Download {
         URLConnection connection = URI.create(url).toURL().openConnection();
         connection.setConnectTimeout(CONNECT_TIMEOUT_MS);
         connection.setReadTimeout(READ_TIMEOUT_MS);
-        if (connection instanceof HttpURLConnection) {
-            int status = ((HttpURLConnection) connection).getResponseCode();
+        if (connection instanceof HttpURLConnection http) {
+            int status = http.getResponseCode();
             if (status != HttpURLConnection.HTTP_OK) {
                 String reason = "the server responded with HTTP status " + status;
                 throw status >= 500 || status == HTTP_TOO_MANY_REQUESTS ? new IOException(reason) : new Rejected(reason);

@@ -52,8 +52,7 @@ final class EmbeddedOttlaCustomizer implements ContextCustomizer {
 
     @Override
     public boolean equals(Object other) {
-        return other instanceof EmbeddedOttlaCustomizer
-                && annotation.equals(((EmbeddedOttlaCustomizer) other).annotation);
+        return other instanceof EmbeddedOttlaCustomizer that && annotation.equals(that.annotation);
     }
 
     @Override

@@ -30,10 +30,9 @@ final class InheritedAddresses {
     /** If {@code registryUrl} is null, the addresses of registries are removed. */
     static void replace(MutablePropertySources sources, String bootstrapServers, String registryUrl) {
         for (String name : SOURCES) {
-            if (!(sources.get(name) instanceof MapPropertySource)) {
+            if (!(sources.get(name) instanceof MapPropertySource source)) {
                 continue;
             }
-            MapPropertySource source = (MapPropertySource) sources.get(name);
             Map<String, Object> inherited = new LinkedHashMap<>(source.getSource());
             Map<String, Object> own = replaced(inherited, bootstrapServers, registryUrl);
             if (!own.equals(inherited)) {

@@ -3,7 +3,7 @@ package ottla.junit;
 import java.io.IOException;
 import java.lang.reflect.Array;
 import java.lang.reflect.Field;
-import java.lang.reflect.Modifier;
+import java.lang.reflect.RecordComponent;
 import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.time.temporal.Temporal;
@@ -56,23 +56,18 @@ final class Json {
 
     /** As maps, lists, strings, booleans and numbers that are not rounded. */
     Object toJava() {
-        switch (first) {
-            case '{':
+        return switch (first) {
+            case '{' -> {
                 Map<String, Object> map = new LinkedHashMap<>();
                 fields.forEach((name, field) -> map.put(name, field.toJava()));
-                return map;
-            case '[':
-                return items.stream().map(Json::toJava).collect(Collectors.toList());
-            case '"':
-                return text;
-            case 'n':
-                return null;
-            case 't':
-            case 'f':
-                return first == 't';
-            default:
-                return toNumber();
-        }
+                yield map;
+            }
+            case '[' -> items.stream().map(Json::toJava).collect(Collectors.toList());
+            case '"' -> text;
+            case 'n' -> null;
+            case 't', 'f' -> first == 't';
+            default -> toNumber();
+        };
     }
 
     private Number toNumber() {
@@ -97,29 +92,23 @@ final class Json {
      * @throws IllegalArgumentException for anything else
      */
     static String encode(Object value) {
-        if (value instanceof Map) {
-            return ((Map<?, ?>) value).entrySet().stream()
+        return switch (value) {
+            case null -> "null";
+            case Map<?, ?> map -> map.entrySet().stream()
                     .map(field -> quote(String.valueOf(field.getKey())) + ":" + encode(field.getValue()))
                     .collect(Collectors.joining(",", "{", "}"));
-        }
-        if (value instanceof Collection) {
-            return ((Collection<?>) value).stream().map(Json::encode).collect(Collectors.joining(",", "[", "]"));
-        }
-        if (isText(value)) {
-            return quote(value.toString());
-        }
-        if (value instanceof BigDecimal) {
-            return ((BigDecimal) value).toPlainString();
-        }
-        if (value == null || value instanceof Boolean || value instanceof Number && NUMBER.matcher("" + value).matches()) {
-            return String.valueOf(value);
-        }
-        if (value.getClass().isArray() && !(value instanceof byte[])) {
-            return encode(IntStream.range(0, Array.getLength(value))
-                    .mapToObj(at -> Array.get(value, at))
-                    .collect(Collectors.toList()));
-        }
-        return encode(componentsOf(value));
+            case Collection<?> items -> items.stream().map(Json::encode).collect(Collectors.joining(",", "[", "]"));
+            case Object text when isText(text) -> quote(text.toString());
+            case BigDecimal decimal -> decimal.toPlainString();
+            case Boolean flag -> flag.toString();
+            case Number number when NUMBER.matcher(number.toString()).matches() -> number.toString();
+            case Object array when array.getClass().isArray() && !(array instanceof byte[]) ->
+                    encode(IntStream.range(0, Array.getLength(array)).mapToObj(at -> Array.get(array, at)).toList());
+            case Record record -> encode(componentsOf(record));
+            default -> throw new IllegalArgumentException("the " + value.getClass().getSimpleName() + " " + value
+                    + " cannot be written as JSON: expected a Map, a Collection, a record, a String, a finite number"
+                    + " or a Boolean");
+        };
     }
 
     /** Whether a value is written as its {@code toString}. */
@@ -128,22 +117,16 @@ final class Json {
                 || value instanceof UUID || value instanceof Temporal;
     }
 
-    /** This package is compiled for Java 11, which has no records. */
-    private static Map<String, Object> componentsOf(Object record) {
+    private static Map<String, Object> componentsOf(Record record) {
         Class<?> type = record.getClass();
-        if (type.getSuperclass() == null || !type.getSuperclass().getName().equals("java.lang.Record")) {
-            throw new IllegalArgumentException("the " + type.getSimpleName() + " " + record + " cannot be written as"
-                    + " JSON: expected a Map, a Collection, a record, a String, a finite number or a Boolean");
-        }
         Map<String, Object> components = new LinkedHashMap<>();
         try {
-            for (Field field : type.getDeclaredFields()) {
-                if (!Modifier.isStatic(field.getModifiers())) {
-                    field.setAccessible(true);
-                    components.put(field.getName(), field.get(record));
-                }
+            for (RecordComponent component : type.getRecordComponents()) {
+                Field field = type.getDeclaredField(component.getName());
+                field.setAccessible(true);
+                components.put(field.getName(), field.get(record));
             }
-        } catch (IllegalAccessException error) {
+        } catch (ReflectiveOperationException error) {
             throw new IllegalArgumentException("the components of " + type.getName() + " cannot be read", error);
         }
         return components;

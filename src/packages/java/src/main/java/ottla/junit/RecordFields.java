@@ -63,7 +63,7 @@ final class RecordFields {
     }
 
     private static String base64(Object data) {
-        ByteBuffer buffer = data instanceof byte[] ? ByteBuffer.wrap((byte[]) data) : ((ByteBuffer) data).duplicate();
+        ByteBuffer buffer = data instanceof byte[] bytes ? ByteBuffer.wrap(bytes) : ((ByteBuffer) data).duplicate();
         byte[] bytes = new byte[buffer.remaining()];
         buffer.get(bytes);
         return Base64.getEncoder().encodeToString(bytes);

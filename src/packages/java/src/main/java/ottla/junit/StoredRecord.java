@@ -132,10 +132,10 @@ public final class StoredRecord {
     private Object select(String name, Object[] path) {
         Object part = decode(name);
         for (Object step : path) {
-            if (part instanceof Map && ((Map<?, ?>) part).containsKey(step)) {
-                part = ((Map<?, ?>) part).get(step);
-            } else if (part instanceof List && step instanceof Integer && (int) step < ((List<?>) part).size()) {
-                part = ((List<?>) part).get((int) step);
+            if (part instanceof Map<?, ?> map && map.containsKey(step)) {
+                part = map.get(step);
+            } else if (part instanceof List<?> list && step instanceof Integer index && index < list.size()) {
+                part = list.get(index);
             } else {
                 throw new AssertionError("the " + name + " has nothing at " + Arrays.toString(path) + ": " + this);
             }
@@ -177,7 +177,7 @@ public final class StoredRecord {
 
     private String shown(String name) {
         Object content = jsonOf(name) == null ? textOrBytes(bytesOf(record.get(name))) : jsonOf(name);
-        return content instanceof byte[] ? Arrays.toString((byte[]) content) : String.valueOf(content);
+        return content instanceof byte[] bytes ? Arrays.toString(bytes) : String.valueOf(content);
     }
 
     private static Object textOrBytes(byte[] bytes) {

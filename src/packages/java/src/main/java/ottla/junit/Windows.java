@@ -58,9 +58,7 @@ final class Windows {
         if (enters == null) {
             InputStream console = new FileInputStream("CONIN$");
             Semaphore count = new Semaphore(0);
-            Thread reader = new Thread(() -> countEnters(console, count), "ottla-console");
-            reader.setDaemon(true);
-            reader.start();
+            Thread.ofPlatform().name("ottla-console").daemon().start(() -> countEnters(console, count));
             enters = new InputStream() {
                 @Override
                 public int available() {
