@@ -207,11 +207,11 @@ def node(project: Project) -> None:
         project.shell('node_modules/.bin/ottla --ephemeral --port 0 --ready-file "$1" & until [ -e "$1" ]; do kill -0 $!; sleep 0.01; done;'
                       " kill $!; wait $!", project.scratch / "ready", says="shut down completed")
     with project.case("its types fit its code and the page"):
-        project.shell("node_modules/.bin/tsc --noEmit --strict --allowJs --checkJs --skipLibCheck --module node16 --lib es2022"
+        project.shell("node_modules/.bin/tsc --noEmit --strict --allowJs --checkJs --skipLibCheck --module nodenext --lib esnext --types node"
                       " node_modules/ottla/*.js holder.js *.test.mjs")
     project.keeps_promises("node", project.directory / "holder.js")
     # In a project of their own, which the installs for other platforms leave alone.
-    project.shell("mkdir failing; cd failing; echo {} > package.json; npm install jest@29.7.0 vitest@3.2.7 vite@6", tries=3)
+    project.shell("mkdir failing; cd failing; echo {} > package.json; npm install jest@30.5.2 vitest@5.1.2 vite@8", tries=3)
     project.shows_failed_tests({"node:test": "node --test of-node.js", "Jest": "node_modules/.bin/jest of-jest",
                                 "Vitest": "node_modules/.bin/vitest run of-vitest"})
     node_on_other_platforms(project)

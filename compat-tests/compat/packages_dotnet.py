@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 SDK = "dotnet-sdk=10.0.401"
 
 
-def use(project: "Project") -> None:
+def use(project: Project) -> None:
     create = ["micromamba", "create", "-q", "-y", "-c", "conda-forge", SDK, "-p"]
     sdk = cache.ensure("dotnet", [SDK], lambda folder: cache.command([*create, folder / "env"], tries=3))
     program = sdk / "env" / "lib" / "dotnet" / "dotnet"

@@ -68,7 +68,7 @@ def status(code: int, location: str = "/elsewhere") -> Response:
 class Mirror:
     """A server, and a user with an empty cache whose JVMs download from it."""
 
-    def __init__(self, project: "Project", jar: Path, archive: Path, version: str) -> None:
+    def __init__(self, project: Project, jar: Path, archive: Path, version: str) -> None:
         self.project, self.jar, self.archive = project, jar, archive.read_bytes()
         self.path = f"/releases/v{version}/{archive.name}"
         self.home = project.scratch / "a cache"
@@ -121,7 +121,7 @@ class Mirror:
         return {file.name for file in self.home.rglob("*") if file.is_file()}
 
 
-def check(project: "Project", jar: Path, archive: Path, version: str) -> None:
+def check(project: Project, jar: Path, archive: Path, version: str) -> None:
     holder = cache.COMPAT / "packages/java/src/test/java/Holder.java"
     project.shell('javac -cp "$1" -d . "$2" Locate.java', jar, holder)
     for promise in CASES:

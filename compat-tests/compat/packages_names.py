@@ -39,7 +39,7 @@ func TestStart(t *testing.T) { t.Log("serving at", ottlatest.Start(t, nil).Boots
 """
 
 
-def tree(project: "Project") -> Path:
+def tree(project: Project) -> Path:
     root = project.scratch / "tree"
     for folder in ("scripts/tooling", "src/packages/go", "src/packages/java", "docs/examples/tests"):
         shutil.copytree(cache.ROOT / folder, root / folder)
@@ -51,7 +51,7 @@ def tree(project: "Project") -> Path:
     return root
 
 
-def go(project: "Project") -> None:
+def go(project: Project) -> None:
     project.env.update(CGO_ENABLED="0", GOTOOLCHAIN="local", GOPROXY="off")
     project.put_on_path(nodes.ottla_binary())
     root = tree(project)
@@ -66,13 +66,13 @@ def go(project: "Project") -> None:
         (GO_MODULE, "./ottlatest", "the new import path works with the archive"),
     ]:
         (project.directory / "start_test.go").write_text(names.with_go_module(GO_TEST, module))
-        manifest = f'module orders\ngo 1.22\nrequire {module} v0.0.0\nreplace {module} => "{directory}"\n'
+        manifest = f'module orders\ngo 1.27\nrequire {module} v0.0.0\nreplace {module} => "{directory}"\n'
         (project.directory / "go.mod").write_text(manifest)
         with project.case(what):
             project.shell("go mod tidy && go test -count=1 -v .", says=r"serving at 127\.0\.0\.1:")
 
 
-def maven(project: "Project") -> None:
+def maven(project: Project) -> None:
     tree(project)
     project.dist.mkdir()
     build = '"$PACKAGES" --only maven --out "$DIST"'
@@ -114,7 +114,7 @@ def check_bundle(files: dict[str, bytes]) -> None:
             assert {f"ottla/junit/Broker.{extension}", "META-INF/LICENSE"} <= set(jar.namelist()), suffix
 
 
-def check_signing(project: "Project", unsigned: Path, files: dict[str, bytes]) -> None:
+def check_signing(project: Project, unsigned: Path, files: dict[str, bytes]) -> None:
     (home := project.scratch / "gpg").mkdir(mode=0o700)
     project.env["GNUPGHOME"] = str(home)
     sign, out = '"$PACKAGES" --sign "$1" --out signed', project.directory / "signed"

@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from .packages import Project
 
 
-def use(project: "Project") -> None:
+def use(project: Project) -> None:
     # librdkafka takes a minute to compile even without optimisation, so the build is kept.
     target = cache.directory() / "cargo-target-packages"
     project.env.update(CARGO_TARGET_DIR=str(target), CFLAGS="-O0", CXXFLAGS="-O0", RUST_TEST_THREADS="2")

@@ -187,13 +187,11 @@ func TestCallsProduceFromManyGoroutines(t *testing.T) {
 	broker := Start(t, nil)
 	var all sync.WaitGroup
 	for range 200 {
-		all.Add(1)
-		go func() {
-			defer all.Done()
+		all.Go(func() {
 			if _, err := broker.TryProduce("parallel", Message{}); err != nil {
 				t.Error(err)
 			}
-		}()
+		})
 	}
 	all.Wait()
 	equal(t, len(broker.Records(t, "parallel", Query{})), 200)

@@ -1,6 +1,6 @@
 module records
 
-go 1.22
+go 1.27
 
 require ottla/ottlatest v0.0.0
 

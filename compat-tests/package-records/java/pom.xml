@@ -6,6 +6,6 @@
   <artifactId>records</artifactId>
   <version>1</version>
   <dependencies>
-    <dependency><groupId>org.junit.platform</groupId><artifactId>junit-platform-console-standalone</artifactId><version>1.13.4</version></dependency>
+    <dependency><groupId>org.junit.platform</groupId><artifactId>junit-platform-console-standalone</artifactId><version>6.1.3</version></dependency>
   </dependencies>
 </project>

@@ -47,7 +47,7 @@ def java() -> Program:
     sources = sources_of("java", "*.java")
 
     def build(folder: Path) -> None:
-        cache.command([*cache.JAVAC, "-encoding", "UTF-8", "-cp", jars, "-d", folder, *sources])
+        cache.command([*cache.JAVAC, "-cp", jars, "-d", folder, *sources])
 
     classes = cache.ensure("package-records-java", [*poms.values(), *sources], build)
     jvm: Command = ["java", *cache.SHORT_LIVED_JVM, "-cp", f"{classes}{os.pathsep}{jars}"]
@@ -72,7 +72,7 @@ def rust() -> Program:
         with tempfile.TemporaryDirectory() as scratch:
             command = ["cargo", "test", "--no-run", "--locked", "--manifest-path", TESTS / "rust" / "Cargo.toml"]
             cache.command(command, tries=3, cwd=scratch, env=os.environ | {"CARGO_TARGET_DIR": scratch})
-            (built,) = (path for path in Path(scratch).glob("debug/deps/suite-*") if not path.suffix)
+            (built,) = (path for path in Path(scratch).glob("debug/build/records/*/out/suite-*") if not path.suffix)
             shutil.copy(built, folder / "tests")
 
     sources = [*sources_of("rust", "*.rs"), *sources_of("rust", "Cargo.*")]

@@ -5,10 +5,13 @@ import json
 import os
 import shutil
 import subprocess
+import tempfile
 from pathlib import Path
 
 from compat import cache
+from tooling import maven
 
+from . import downloads
 from .stage import TARGET, WineSandbox
 
 HOLDERS = cache.COMPAT / "packages"
@@ -26,6 +29,17 @@ def packages(stage: WineSandbox, *languages: str) -> Path:
 def build_package(language: str, exe: Path, folder: Path) -> None:
     options = ["--target", TARGET, "--binary", exe, "--only", language, "--out", folder]
     cache.command([cache.ROOT / "scripts" / "packages", *options])
+    if language == "java":
+        recompile_jar(next(folder.glob("*.jar")))
+
+
+def recompile_jar(jar: Path) -> None:
+    """Replaces the classes, because the JVM in Wine is older than the one that the package requires."""
+    sources = cache.ROOT / "src/packages/java"
+    with tempfile.TemporaryDirectory() as classes:
+        options = [f"--release={downloads.JAVA_RELEASE}", "-cp", maven.class_path(sources), "-d", classes]
+        cache.command([*cache.JAVAC, *options, *sources.rglob("*.java")])
+        cache.command(["jar", "--update", "--no-compress", "--file", jar, "-C", classes, "."])
 
 
 def cargo(directory: Path, *words: str) -> Path:
@@ -51,7 +65,7 @@ def rust_holder(folder: Path) -> Path:
 def go_holder(folder: Path) -> Path:
     shutil.copytree(HOLDERS / "go/holder", folder)
     module = f'require ottla/ottlatest v0.0.0\nreplace ottla/ottlatest => "{cache.ROOT}/src/packages/go"\n'
-    (folder / "go.mod").write_text(f"module holder\ngo 1.22\n{module}")
+    (folder / "go.mod").write_text(f"module holder\ngo 1.27\n{module}")
     variables = {"GOOS": "windows", "GOARCH": "amd64", "CGO_ENABLED": "0", "GOTOOLCHAIN": "local"}
     cache.command(["go", "build"], cwd=folder, env=os.environ | variables)
     return folder / "holder.exe"

@@ -93,7 +93,8 @@ def test_node(stage: WineSandbox) -> None:
 
 def test_java(stage: WineSandbox) -> None:
     (jar,) = builds.packages(stage, "java").glob("*-windows-amd64.jar")
-    cache.command(["javac", "--release=11", "-cp", jar, "-d", stage.home, HOLDERS / "java/src/test/java/Holder.java"])
+    release = f"--release={downloads.JAVA_RELEASE}"
+    cache.command(["javac", release, "-cp", jar, "-d", stage.home, HOLDERS / "java/src/test/java/Holder.java"])
     flags = ["-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData"]
     keeps_promises(stage, downloads.java(), *flags, "-cp", f".;{stage.wine.path(jar)}", "Holder")
 
