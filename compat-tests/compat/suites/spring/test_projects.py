@@ -36,7 +36,7 @@ def test_boot(stage: Stage) -> None:
 def test_boot_3(stage: Stage) -> None:
     project = stage.boot("Spring Boot 3")
     pom = project.directory / "pom.xml"
-    replace(pom, "4.2.0", "3.5.16")
+    replace(pom, "4.2.1", "3.5.16")
     replace(pom, "boot</groupId><artifactId>spring-boot-starter-kafka", "kafka</groupId><artifactId>spring-kafka")
     for file in (project.directory / TESTS).glob("*.java"):
         file.write_text(re.sub(r"Props\(broker, (\S+), false\)", r'Props(\1, "false", broker)', file.read_text()))
@@ -49,7 +49,7 @@ def test_boot_3(stage: Stage) -> None:
 def test_oldest(stage: Stage) -> None:
     project = stage.boot("Spring Boot 3.2 and 3.0")
     pom = project.directory / "pom.xml"
-    replace(pom, "4.2.0", "3.2.12")
+    replace(pom, "4.2.1", "3.2.12")
     replace(pom, "boot</groupId><artifactId>spring-boot-starter-kafka", "kafka</groupId><artifactId>spring-kafka")
     shutil.rmtree(project.directory / TESTS)
     (project.directory / TESTS).mkdir()
