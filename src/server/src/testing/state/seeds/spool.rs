@@ -10,8 +10,8 @@ use tempfile::SpooledTempFile;
 
 /// A spool below this size needs no file.
 const MEMORY_BYTES_MAX: usize = 1 << 20;
-/// A file is expected to have room for this much, even on a `tmpfs`.
-const SPARE_BYTES: u64 = 256 << 20;
+/// A file is expected to have room for this much, even on the `tmpfs` of a container with 128 MiB of memory.
+const SPARE_BYTES: u64 = 32 << 20;
 
 #[derive(Debug)]
 pub struct Spool(Mutex<SpooledTempFile>);
