@@ -16,7 +16,7 @@ concurrency:
 
 env:
   # The version of Cargo.toml. With it, the commit and the published profile give the same bytes again.
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
   IMAGE: ghcr.io/${{ github.repository }}
 
 defaults:
@@ -245,11 +245,9 @@ jobs:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with:
           persist-credentials: false
-      # Trusted publishing needs npm 11.5.1, which the first releases of Node.js 24 lack.
       - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
         with:
-          node-version: 24
-          check-latest: true
+          node-version: 26
           package-manager-cache: false
       - run: scripts/publish npm
         env:

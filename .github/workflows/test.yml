@@ -16,7 +16,7 @@ concurrency:
 
 env:
   # The version of Cargo.toml. A later clippy has warnings of its own.
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
 
 defaults:
   run:

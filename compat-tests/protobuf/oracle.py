@@ -104,7 +104,7 @@ def plain(value: Any) -> Any:
 
 
 class Oracle:
-    def __init__(self, program: "subprocess.Popen[str]") -> None:
+    def __init__(self, program: subprocess.Popen[str]) -> None:
         self.program = program
         self.counts: Counter[str] = Counter()
         self.checks: Counter[str] = Counter()

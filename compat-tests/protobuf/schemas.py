@@ -59,12 +59,12 @@ class Field:
 @dataclass
 class Message:
     name: str
-    items: list["Field | Message"] = field(default_factory=list)
+    items: list[Field | Message] = field(default_factory=list)
 
     def fields(self) -> list[Field]:
         return [item for item in self.items if isinstance(item, Field)]
 
-    def descendants(self, scope: str = "") -> Iterator[tuple[str, "Message"]]:
+    def descendants(self, scope: str = "") -> Iterator[tuple[str, Message]]:
         for item in self.items:
             if isinstance(item, Message):
                 yield scope + item.name, item
@@ -113,7 +113,7 @@ class Schema:
         )
         message.items.insert(random.randint(0, len(message.items)), added)
 
-    def changed(self, random: Random) -> "Schema":
+    def changed(self, random: Random) -> Schema:
         other = copy.deepcopy(self)
         for _ in range(random.randint(1, 3)):
             other.change(random)

@@ -4,13 +4,11 @@ codecs for the APIs that the kafka-protocol crate serves in part."""
 from . import golden, rust
 from .schema import MAX, camel, intersect, snake
 
-# APIs of which 4.4.0 has versions that kafka-protocol 0.18 lacks: codecs for all their versions.
+# APIs with codecs of our own, in all their versions. An API must be here if kafka-protocol is missing one of its versions.
 TYPED = ["ListOffsets", "OffsetCommit", "OffsetFetch", "WriteTxnMarkers", "DescribeLogDirs", "BrokerHeartbeat", "ShareFetch",
          "ShareAcknowledge", "AddRaftVoter", "WriteShareGroupState", "ReadShareGroupStateSummary",
          "DescribeShareGroupOffsets", "StreamsGroupHeartbeat", "StreamsGroupDescribe", "ApiVersions", "DeleteGroups",
          "TxnOffsetCommit", "StreamsGroupTopologyDescriptionUpdate", "UnregisterController"]
-# APIs that kafka-protocol 0.18 does not have at all.
-NOT_IN_CRATE = ["StreamsGroupHeartbeat", "StreamsGroupDescribe", "StreamsGroupTopologyDescriptionUpdate", "UnregisterController"]
 
 HEAD = """//! {title}
 //!
@@ -108,14 +106,12 @@ def table(pairs, version):
 
 def crate_checks(pairs, version):
     """Macros for tests that compare the table with kafka-protocol's types."""
-    known = [(q, r) for q, r in pairs if q.name.removesuffix("Request") not in NOT_IN_CRATE]
-    requests = "\n".join(f"            $f!({q.api_key}, {q.name});" for q, _ in known)
+    requests = "\n".join(f"            $f!({q.api_key}, {q.name});" for q, _ in pairs)
     sizes = []
     index = 0
     for q, _ in pairs:
         for s in q.structs:
-            if (q, _) in known:
-                sizes.append(f"            $f!({index}, {snake(q.name)}::{camel(s.name)});")
+            sizes.append(f"            $f!({index}, {snake(q.name)}::{camel(s.name)});")
             index += 1
     typed = [f"            $f!({name}Request, {name}Response);" for name in TYPED]
     newline = "\n"

@@ -103,9 +103,6 @@ def environment(target: str, more_flags: Sequence[str] = ()) -> dict[str, str]:
         # "partial" makes the calls direct, and -znow gives the linker the same options as "full" does.
         flags += ["-Crelro-level=partial", "-Clink-arg=-znow", "-Clink-arg=-zpack-relative-relocs"]
         env |= zig_as_compiler(target, target.replace("-unknown", ""))
-        # By default mimalloc puts buffers of 64 to 512 KiB into pages of 4 MiB, one for each size and thread. Only that
-        # thread can free such a page, so every idle thread that was once a worker would keep several MiB.
-        env[of_c] += " -DMI_ENABLE_LARGE_PAGES=0"
     else:
         # Without -S the linker lists the paths of the object files, and the binary's id depends on them.
         flags.append("-Clink-arg=-Wl,-S" if ON_MACOS else "-Clink-arg=-S")

@@ -35,7 +35,7 @@ PROJECT = """\
 
 
 def compile_classes(sources: Path, classes: Path) -> None:
-    options = ["--release", "11", "-g", "-Xlint:all", "-Werror", "-cp", class_path(sources), "-d", classes]
+    options = ["--release", "25", "-g", "-Xlint:all", "-Werror", "-cp", class_path(sources), "-d", classes]
     cache.command(["javac", *options, *sources.rglob("*.java")])
 
 
@@ -56,7 +56,8 @@ def bundle(sources: Path, repository: str, version: str, archives: dict[str, Pat
     for platform, archive in archives.items():
         (classes / "ottla/junit" / platform).mkdir()
         (classes / "ottla/junit" / platform / "download.properties").write_text(download(archive, repository, version))
-    options = ["--release", "11", "-quiet", "-notimestamp", "-Xdoclint:reference", "-cp", class_path(sources)]
+    options = ["--release", "25", "-quiet", "-notimestamp", "--no-fonts", "-Xdoclint:reference"]
+    options += ["-cp", class_path(sources)]
     cache.command(["javadoc", *options, "-encoding", "UTF-8", "-d", javadoc, *java.rglob("*.java")])
     for suffix, content in {"": classes, "-sources": java, "-javadoc": javadoc}.items():
         (content / "META-INF").mkdir()

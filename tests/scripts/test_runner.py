@@ -128,7 +128,7 @@ class Runner(Checkout):
     def test_too_old_a_python_gets_a_sentence(self):
         code = "import runpy, sys; sys.version_info = (3, 9, 2); runpy.run_path(sys.argv[1])"
         self.assertEqual(self.start(sys.executable, "-c", code, self.script), 1)
-        self.assertRegex(self.said, r"\Ascripts/test needs Python 3.11 or later, and this is 3.9\..*\n\Z")
+        self.assertRegex(self.said, r"\Ascripts/test needs Python 3.14 or later, and this is 3.9\..*\n\Z")
 
     def test_the_shell_hands_over_to_python_or_says_that_there_is_none(self):
         self.suite("plain")

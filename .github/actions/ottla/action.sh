@@ -94,7 +94,7 @@ build() (
   # The job's Rust version and flags are meant for its own code.
   unset RUSTFLAGS CARGO_ENCODED_RUSTFLAGS CARGO_BUILD_TARGET
   if command -v rustup >/dev/null; then
-    RUSTUP_TOOLCHAIN=$(sed -n 's/^rust-version = "\(.*\)"/\1.0/p' Cargo.toml)
+    RUSTUP_TOOLCHAIN=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
     export RUSTUP_TOOLCHAIN
     rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
   fi

@@ -99,7 +99,7 @@ class Broker:
         return [file for folder in self.folders(topic) for file in folder.glob("*.log")]
 
     @contextlib.contextmanager
-    def load(self, java_class: str, target: Target) -> Iterator["Load"]:
+    def load(self, java_class: str, target: Target) -> Iterator[Load]:
         load = Load(self, next(self.clients.names))
         self.clients.ask("open", load.name, java_class, *pairs(target))
         yield load

@@ -32,7 +32,7 @@ class Stream:
     # Whether one partition gets all records, one at a time, and the others are silent.
     is_silent: bool = False
 
-    def scaled(self, scale: float) -> "Stream":
+    def scaled(self, scale: float) -> Stream:
         partitions = max(min(self.partitions, 12), int(self.partitions * scale))
         return replace(self, partitions=partitions, rate=max(min(self.rate, 100), int(self.rate * scale)))
 

@@ -39,7 +39,7 @@ def main(package_name: str, *arguments: str) -> int:
                 raise CasesFailed
     except KeyboardInterrupt:
         run.report.check(run.name, False, "the run was interrupted")
-    except (Exception, SystemExit):
+    except Exception, SystemExit:
         run.report.check("the end of the shared fixtures", False, traceback.format_exc())
     return close(run.report)
 

@@ -62,7 +62,7 @@ class Job:
         self.env = inherited | runner | where | variables
         self.groups: list[int] = []
 
-    def __enter__(self) -> "Job":
+    def __enter__(self) -> Job:
         self.temporary.mkdir(parents=True)
         return self
 

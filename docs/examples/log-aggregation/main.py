@@ -39,7 +39,7 @@ class KafkaHandler(logging.Handler):
         try:
             # The key keeps the lines of a service in one partition, and so in order.
             self.producer.produce(TOPIC, key=record.name, value=json.dumps(line), on_delivery=self.delivered)
-        except (BufferError, KafkaException):
+        except BufferError, KafkaException:
             self.handleError(record)
 
     def delivered(self, error: KafkaError | None, line: Message) -> None:

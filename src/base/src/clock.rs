@@ -1,6 +1,6 @@
 //! Clocks. State machines receive the time as a [`Now`] with every input, and never read a clock themselves.
 
-use chrono::{DateTime, FixedOffset, Local, Timelike, Utc};
+use chrono::{DateTime, FixedOffset, Local, Utc};
 use ottla_os::clock::{monotonic, since_epoch};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -124,8 +124,5 @@ pub fn local(time: DateTime<Utc>) -> DateTime<FixedOffset> {
 
 /// Formats `time` as the log does, in the local time zone.
 pub fn log_time(time: DateTime<Utc>) -> impl std::fmt::Display {
-    // Parsing a format string for each line would take longer than the rest of the line.
-    let it = local(time).naive_local();
-    let (date, ms) = (it.date(), it.nanosecond() / 1_000_000 % 1000);
-    std::fmt::from_fn(move |out| write!(out, "{date} {:02}:{:02}:{:02},{ms:03}", it.hour(), it.minute(), it.second()))
+    local(time).format("%Y-%m-%d %H:%M:%S,%3f")
 }

@@ -307,7 +307,7 @@ impl Sources {
         let mut found = Vec::new();
         let mut add = |name: &str, value: Option<&str>, source| {
             if let Some(value) = value {
-                let value = Some(value.to_owned()).filter(|_| !sensitive);
+                let value = (!sensitive).then(|| value.to_owned());
                 found.push(DescribedSynonym { name: name.to_owned(), value, source });
             }
         };

@@ -4,7 +4,7 @@
 #     podman build -t ottla -f src/packages/image/Dockerfile --format docker .
 #
 # With `--platform linux/arm64` or `--platform linux/amd64` it cross-compiles, so it needs no emulator.
-ARG RUST_IMAGE=docker.io/library/rust:1.95.0-slim-bookworm
+ARG RUST_IMAGE=docker.io/library/rust:1.100.1-slim-bookworm
 
 # Podman 4.3, and Docker without BuildKit, do not set BUILDPLATFORM here. On Arm, give that podman
 # `--build-arg BUILDPLATFORM=linux/arm64`, and that Docker DOCKER_BUILDKIT=1.

@@ -181,7 +181,7 @@ mod tests {
         let topic = FetchTopic::default().with_topic(TopicName(text.clone()));
         let mut request = FetchRequest::default().with_rack_id(text.clone());
         request.topics = vec![topic; if version < 13 { 2 } else { 0 }];
-        request.cluster_id = Some(text).filter(|_| version >= 12);
+        request.cluster_id = (version >= 12).then_some(text);
         if version >= 15 {
             request.replica_state = ReplicaState::default().with_replica_epoch(7);
         }

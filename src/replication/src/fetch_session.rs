@@ -620,8 +620,7 @@ impl<H: Clone> FetchSessions<H> {
         let bytes = session::bytes_for(size, context.partitions.iter().map(|it| it.partition.name_bytes()).sum());
         let reserve = |used: usize| Some(used + bytes).filter(|used| *used <= self.bytes_max);
         // If another session takes the memory in between, the client asks again with its next fetch.
-        if !self.free_memory(bytes, context.reader, now) || self.bytes.fetch_update(Relaxed, Relaxed, reserve).is_err()
-        {
+        if !self.free_memory(bytes, context.reader, now) || self.bytes.try_update(Relaxed, Relaxed, reserve).is_err() {
             return None;
         }
         recount(&self.partitions, 0, size);

@@ -52,10 +52,9 @@ fn request_of(api: &str, selector: &str) -> (i16, i16, Bytes) {
                 2,
             )
         }
-        "InitProducerId" => encoded(
-            InitProducerIdRequest::default().with_transactional_id(Some(x).filter(|_| selector != "client_id")),
-            5,
-        ),
+        "InitProducerId" => {
+            encoded(InitProducerIdRequest::default().with_transactional_id((selector != "client_id").then_some(x)), 5)
+        }
         "AddPartitionsToTxn" => {
             let topic = add_partitions_to_txn_request::AddPartitionsToTxnTopic::default().with_name(t);
             let request = AddPartitionsToTxnRequest::default().with_v3_and_below_transactional_id(x);

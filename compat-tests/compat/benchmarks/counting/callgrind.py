@@ -171,5 +171,5 @@ def thread_file(thread: int, name: str) -> str:
     try:
         with open(f"/proc/{thread}/task/{thread}/{name}", "rb", buffering=0) as file:
             return file.read(64).decode().strip()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return ""

@@ -33,7 +33,7 @@ class Round:
     sees_allocator: bool
 
 
-Rounds = Generator[Round, None, None]
+Rounds = Generator[Round]
 
 
 class CountedNodes(contextlib.ExitStack):

@@ -18,7 +18,6 @@ from .clock import Clock
 from .codec import Fields
 from .servers import Server, Setup
 
-T = TypeVar("T")
 # Performs at least one timed operation, and leaves the server ready for the next.
 Step = Callable[[], object]
 Prepare = TypeVar("Prepare", bound=Callable[..., Step])
@@ -30,7 +29,7 @@ class Row:
     name: str
     usual_size: int
     setup: Setup
-    prepare: Callable[["Stage"], Step]
+    prepare: Callable[[Stage], Step]
 
     @property
     def subjects(self) -> list[str]:
@@ -115,7 +114,7 @@ class Stage(contextlib.ExitStack):
 
         def has_succeeded() -> object:
             # A rejected request has no effect to wait for.
-            checked[:] = checked or map(self.checked, requests, responses)
+            checked[:] = checked or map(self.checked, requests, responses, strict=False)
             return is_done()
 
         with self.clock.operation(has_succeeded):
@@ -173,7 +172,7 @@ def require(holds: object, found: object) -> None:
         raise StepFailed(f"the result is not the expected one: {found!r:.600}")
 
 
-def shared(create: Callable[[Stage], T]) -> Callable[[Stage], T]:
+def shared[T](create: Callable[[Stage], T]) -> Callable[[Stage], T]:
     """Decorates a fixture that is created once for each server and size. Its inputs do not depend on the row."""
 
     def get(stage: Stage) -> T:

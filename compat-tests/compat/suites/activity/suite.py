@@ -100,4 +100,4 @@ def check_report(name: str, node_count: int) -> None:
         failed = re.findall("(?m)^.*(?: failed with |The schema registry rejected ).*", done.stderr)
         expected = FAILED_REQUESTS[name]
         assert len(failed) == len(expected), done.stderr
-        assert all(map(re.search, expected, failed)), done.stderr
+        assert all(map(re.search, expected, failed, strict=False)), done.stderr

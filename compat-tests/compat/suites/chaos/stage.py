@@ -30,7 +30,7 @@ class Variant(NamedTuple):
     nodes: int
 
     @staticmethod
-    def of(seed: int) -> "Variant":
+    def of(seed: int) -> Variant:
         return Variant("classic" if seed % 2 else "consumer", 3 if seed % 8 in (3, 6) else 1)
 
 

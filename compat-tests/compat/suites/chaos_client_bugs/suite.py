@@ -77,7 +77,7 @@ def confirm(client: str, steps: str, case: Case) -> None:
             case.check(f"fails after {bug.fault.name}", is_shown, output[-3000:])
 
 
-def run_service(case: Case, client: str, steps: str, proxy: "Proxy") -> tuple[int | None, str]:
+def run_service(case: Case, client: str, steps: str, proxy: Proxy) -> tuple[int | None, str]:
     """Returns the program's exit code, which is None if it hangs, and its output."""
     env = {"PATH": os.environ["PATH"], "KAFKA_BOOTSTRAP_SERVERS": proxy.address}
     service = case.client([*CLIENTS[client].build(), *steps.split()], env=env)
@@ -88,7 +88,7 @@ def run_service(case: Case, client: str, steps: str, proxy: "Proxy") -> tuple[in
 
 
 @contextlib.contextmanager
-def proxied_kafka() -> Iterator["Proxy"]:
+def proxied_kafka() -> Iterator[Proxy]:
     with Proxy(("127.0.0.1", 0), Connection) as proxy:
         partitions = {"num.partitions": 3, "offsets.topic.num.partitions": 1, "transaction.state.log.num.partitions": 1}
         kafka = harness.Node(harness.KAFKA, {"advertised.listeners": f"PLAINTEXT://{proxy.address}", **partitions})

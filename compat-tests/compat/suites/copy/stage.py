@@ -45,11 +45,11 @@ class Copy:
         """Omits the case's directory, whose random name could contain a text that a case looks for."""
         return self.log.read_text().replace(str(self.log.parent), ".")
 
-    def succeeds(self) -> "Copy":
+    def succeeds(self) -> Copy:
         assert self.process.wait(TIMEOUT_SECONDS) == 0 and self.seed.exists(), self.output
         return self
 
-    def fails(self, *patterns: str) -> "Copy":
+    def fails(self, *patterns: str) -> Copy:
         assert self.process.wait(TIMEOUT_SECONDS) == 1 and not self.seed.exists(), self.output
         assert all(re.search(pattern, self.output) for pattern in patterns), f"expected {patterns} in: {self.output}"
         return self

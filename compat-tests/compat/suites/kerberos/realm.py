@@ -164,7 +164,7 @@ class Realm:
         self.run("kinit", "-c", f"FILE:{ticket_cache}", "-kt", keytab, *options, principal)
         return ticket_cache
 
-    def trust(self, other: "Realm") -> None:
+    def trust(self, other: Realm) -> None:
         """Lets the other realm's users get tickets for this realm's services."""
         for realm in (self, other):
             realm.admin("addprinc", "-pw", "the key between the realms", f"krbtgt/{self.name}@{other.name}")

@@ -63,7 +63,7 @@ class Key:
     version: int = 1
 
     @classmethod
-    def random(cls, kind: int = 18) -> "Key":
+    def random(cls, kind: int = 18) -> Key:
         return cls(kind, os.urandom(KEY_BYTES[kind]))
 
     def block(self) -> object:

@@ -130,7 +130,7 @@ def check_tls_of_controller(stage: MigratingCluster) -> None:
 
 
 @contextlib.contextmanager
-def touring(stage: MigratingCluster, client: Settings | None = None, with_bank: bool = False) -> Iterator["Tour"]:
+def touring(stage: MigratingCluster, client: Settings | None = None, with_bank: bool = False) -> Iterator[Tour]:
     stage.place("still", "1:2:3", "--config retention.ms=-1")
     stage.write("still", ["one", "two", "three"])
     for command in SETUP_COMMANDS:

@@ -152,7 +152,7 @@ def timestamp_lookups(stage: Stage) -> Step:
     def are_found() -> bool:
         try:
             responses = look_up_at_once(node.bootstrap, topic, [first_ms + offset for offset in offsets])
-        except (ConnectionError, struct.error):
+        except ConnectionError, struct.error:
             responses = [(NETWORK_EXCEPTION, -1)] * len(offsets)
         stage.retried.update(error for error, _ in responses if error in RETRIABLE)
         for wanted, (error, found) in zip(offsets.copy(), responses, strict=True):

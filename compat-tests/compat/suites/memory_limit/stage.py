@@ -58,7 +58,7 @@ class Stage:
     def states(self) -> dict[Partition, PartitionState]:
         try:
             return request_metadata(self.cluster.node(1).bootstrap)
-        except (ConnectionError, struct.error):
+        except ConnectionError, struct.error:
             return {}
 
     def leader(self, topic: str, index: int = 0) -> Node:

@@ -2,7 +2,6 @@
 
 import json
 import subprocess
-from typing import TypeVar
 
 from compat import cache, jdk
 from compat.runner import Case, Run, Test
@@ -10,7 +9,6 @@ from compat.support import older_kafka, topic_rules
 from compat.support.older_kafka import FOLDER, PATCHES, RECORDED, Answer, OlderKafka, jars_of, recorded
 
 SETTINGS_TABLE = cache.COMPAT.parent / "src/config/src/releases/generated.rs"
-T = TypeVar("T")
 
 
 def tests(run: Run) -> list[Test]:
@@ -42,7 +40,7 @@ def check_release(case: Case) -> None:
         case.check("it applies topic settings as recorded", not differences, differences)
 
 
-def in_order(patches: list[str], recording: dict[str, T]) -> dict[str, T]:
+def in_order[T](patches: list[str], recording: dict[str, T]) -> dict[str, T]:
     """Also drops the releases that are no longer listed."""
     return {patch: recording[patch] for patch in patches if patch in recording}
 

@@ -31,7 +31,7 @@ class Front(ThreadingHTTPServer):
         self.url = f"http://127.0.0.1:{self.server_port}"
 
     @contextlib.contextmanager
-    def serving(self) -> Iterator["Front"]:
+    def serving(self) -> Iterator[Front]:
         with self:
             threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
             try:

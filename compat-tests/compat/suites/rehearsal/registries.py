@@ -15,8 +15,7 @@ from compat.support import image_registry, servers
 
 from .front import Front
 
-# Later versions of verdaccio need Node.js 22. `npm trust` needs a later npm than Node.js 20 has.
-NODE_PROGRAMS = ["verdaccio@6.8.0", "npm@11.19.1"]
+NODE_PROGRAMS = ["verdaccio@6.10.4", "npm@11.19.1"]
 # The real credentials of whoever runs the rehearsal must not reach a script.
 CREDENTIALS = ("GH_", "GITHUB_", "ACTIONS_", "TWINE_", "NPM_", "NODE_AUTH_", "MAVEN_GPG_", "MAVEN_CENTRAL_")
 NOT_INHERITED = (*CREDENTIALS, "PIP_", "OTTLA_", "KAFKA_", "PYTHONPATH", "CARGO_TARGET_DIR")

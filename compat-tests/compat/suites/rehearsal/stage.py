@@ -25,7 +25,7 @@ REPOSITORY = "Ottla-Rehearsal/Broker"
 PUBLISHING_JOBS = ("publish", "image", *publication.REGISTRIES)
 
 
-def of(case: Case) -> "Rehearsal":
+def of(case: Case) -> Rehearsal:
     return case.run.shared(published, case.options.binaries)
 
 
@@ -37,7 +37,7 @@ def step(what: str) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def published(binaries: Path | None) -> Iterator["Rehearsal"]:
+def published(binaries: Path | None) -> Iterator[Rehearsal]:
     with step("in total"), contextlib.ExitStack() as stack:
         with step("start the registries"):
             registries = Registries(Path(tempfile.mkdtemp(prefix="rehearsal-")), stack)

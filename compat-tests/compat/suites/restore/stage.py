@@ -78,7 +78,7 @@ class Gate(Proxy):
 class Site(Client):
     """A cluster. Its topics have unique names, because cases may share it."""
 
-    def __init__(self, stage: "Stage", bootstrap: str, replicas: int = 1) -> None:
+    def __init__(self, stage: Stage, bootstrap: str, replicas: int = 1) -> None:
         super().__init__(bootstrap)
         self.stage, self.replicas = stage, replicas
         self.committed_only = Client(bootstrap, "read_committed")

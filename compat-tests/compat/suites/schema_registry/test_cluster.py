@@ -67,7 +67,7 @@ def test_writers_go_on_through_kills_of_the_leader(stage):
             body = avro(name := f"Order{writer}x{counts[writer]}")
             try:
                 status, _, answer = registry.http(f"POST /subjects/{name}/versions", body)
-            except (OSError, HTTPException):
+            except OSError, HTTPException:
                 continue
             if status == 200:
                 same(given.setdefault(json.loads(answer)["id"], body["schema"]), body["schema"])

@@ -59,7 +59,7 @@ def basic(registry, user, password=None):
 def gets_no_answer(registry):
     try:
         return registry.http("GET /subjects")[0] != 200
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return True
 
 

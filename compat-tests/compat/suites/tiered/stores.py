@@ -26,7 +26,7 @@ class Store(Protocol):
 class Directory:
     """A store in a temporary directory, used as a context manager. Brokers are configured with its URL."""
 
-    def __enter__(self) -> "Directory":
+    def __enter__(self) -> Directory:
         self.scratch = tempfile.TemporaryDirectory(prefix="ottla-compat-store-")
         self.root = Path(self.scratch.name, "objects")
         self.root.mkdir()

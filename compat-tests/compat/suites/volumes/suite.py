@@ -91,4 +91,4 @@ def table(names: list[str], columns: dict[str, dict[str, Result]]) -> str:
     lines = [["", *columns], ["", *["acked  lost misplaced  shown as"] * len(columns)]]
     lines += [[name, *(cells(results.get(name)) for results in columns.values())] for name in names]
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
-    return "\n".join(" | ".join(map(str.ljust, line, widths)).rstrip() for line in lines)
+    return "\n".join(" | ".join(map(str.ljust, line, widths, strict=False)).rstrip() for line in lines)

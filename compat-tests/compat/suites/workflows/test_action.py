@@ -65,9 +65,7 @@ def test_builds_another_ref_once_for_each_state_of_its_sources(stage: Stage) -> 
         "READY": str(program_in(stage.home)),
     }
     unpacked = stage.home / "_actions" / REPOSITORY / "main"
-    a_build = [
-        f"{call} in {unpacked} with {PACKAGE['rust-version']}.0" for call in ("rustup toolchain", "cargo install")
-    ]
+    a_build = [f"{call} in {unpacked} with {PACKAGE['rust-version']}" for call in ("rustup toolchain", "cargo install")]
     for source, builds in (("one", 1), ("one", 1), ("two", 2)):
         (checkout / "src" / "changing.rs").write_text(source)
         with stage.job(RUSTUP_TOOLCHAIN="of the job", RUSTFLAGS="of the job", **stubs) as job:

@@ -166,7 +166,7 @@ def test_the_advisories_are_checked_before_a_tag_and_for_it(_: Stage) -> None:
 
 
 def test_what_is_repeated_of_cargo_toml_is_the_same(_: Stage) -> None:
-    rust = f"{PACKAGE['rust-version']}.0"
+    rust = PACKAGE["rust-version"]
     assert {read_yaml(path)["env"]["RUSTUP_TOOLCHAIN"] for path in WORKFLOWS} == {rust}
     dockerfile = (cache.ROOT / "src" / "packages" / "image" / "Dockerfile").read_text()
     assert re.findall(r"rust:([\d.]+)|image\.version=(\S+)", dockerfile) == [(rust, ""), ("", PACKAGE["version"])]

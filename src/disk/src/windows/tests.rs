@@ -155,7 +155,7 @@ fn a_short_scan_is_waited_for_and_a_long_one_is_a_retriable_failure() {
     for (index, operation) in operations.into_iter().enumerate() {
         for is_open in [false, true] {
             let (strict, disk) = simulated();
-            let reader = Some(create(&disk, "/d/f", "old")).filter(|_| is_open);
+            let reader = is_open.then_some(create(&disk, "/d/f", "old"));
             strict.scan(path("/d/f"), HOUR);
             assert_eq!(Failure::of(&operation(&disk).unwrap_err()), Failure::Process, "{index}");
             strict.pause(HOUR);

@@ -89,9 +89,13 @@ macro_rules! crate_requests {
         $f!(85, WriteShareGroupStateRequest);
         $f!(86, DeleteShareGroupStateRequest);
         $f!(87, ReadShareGroupStateSummaryRequest);
+        $f!(88, StreamsGroupHeartbeatRequest);
+        $f!(89, StreamsGroupDescribeRequest);
         $f!(90, DescribeShareGroupOffsetsRequest);
         $f!(91, AlterShareGroupOffsetsRequest);
         $f!(92, DeleteShareGroupOffsetsRequest);
+        $f!(93, StreamsGroupTopologyDescriptionUpdateRequest);
+        $f!(94, UnregisterControllerRequest);
     }};
 }
 
@@ -290,6 +294,16 @@ macro_rules! crate_structs {
         $f!(189, read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest);
         $f!(190, read_share_group_state_summary_request::ReadStateSummaryData);
         $f!(191, read_share_group_state_summary_request::PartitionData);
+        $f!(192, streams_group_heartbeat_request::StreamsGroupHeartbeatRequest);
+        $f!(193, streams_group_heartbeat_request::Topology);
+        $f!(194, streams_group_heartbeat_request::Subtopology);
+        $f!(195, streams_group_heartbeat_request::TopicInfo);
+        $f!(196, streams_group_heartbeat_request::KeyValue);
+        $f!(197, streams_group_heartbeat_request::CopartitionGroup);
+        $f!(198, streams_group_heartbeat_request::TaskIds);
+        $f!(199, streams_group_heartbeat_request::Endpoint);
+        $f!(200, streams_group_heartbeat_request::TaskOffset);
+        $f!(201, streams_group_describe_request::StreamsGroupDescribeRequest);
         $f!(202, describe_share_group_offsets_request::DescribeShareGroupOffsetsRequest);
         $f!(203, describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup);
         $f!(204, describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestTopic);
@@ -298,6 +312,12 @@ macro_rules! crate_structs {
         $f!(207, alter_share_group_offsets_request::AlterShareGroupOffsetsRequestPartition);
         $f!(208, delete_share_group_offsets_request::DeleteShareGroupOffsetsRequest);
         $f!(209, delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic);
+        $f!(210, streams_group_topology_description_update_request::StreamsGroupTopologyDescriptionUpdateRequest);
+        $f!(211, streams_group_topology_description_update_request::TopologyDescription);
+        $f!(212, streams_group_topology_description_update_request::TopologyDescriptionSubtopology);
+        $f!(213, streams_group_topology_description_update_request::TopologyDescriptionNode);
+        $f!(214, streams_group_topology_description_update_request::TopologyDescriptionGlobalStore);
+        $f!(215, unregister_controller_request::UnregisterControllerRequest);
     }};
 }
 

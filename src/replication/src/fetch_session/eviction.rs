@@ -116,6 +116,6 @@ impl<H: Clone> FetchSessions<H> {
 
     fn is_warning_due(&self, now: Now) -> bool {
         let postponed = |due_ms| (now.mono_ms >= due_ms).then_some(now.mono_ms + WARNING_INTERVAL_MS);
-        self.next_warning_ms.fetch_update(Relaxed, Relaxed, postponed).is_ok()
+        self.next_warning_ms.try_update(Relaxed, Relaxed, postponed).is_ok()
     }
 }

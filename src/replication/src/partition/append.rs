@@ -42,7 +42,7 @@ impl<P, F: FetchWait> Partition<P, F> {
     }
 
     /// As [`Partition::append`], without moving the appends, which are large. It leaves `appends` empty.
-    pub fn append_all(&mut self, appends: &mut SmallVec<[PartitionAppend<P>; 1]>, now: Now) -> Vec<(P, AppendResult)> {
+    pub fn append_all(&mut self, appends: &mut SmallVec<PartitionAppend<P>, 1>, now: Now) -> Vec<(P, AppendResult)> {
         let Role::Leader(leader) = &self.role else {
             return appends.drain(..).map(|w| (w.token, Err(AppendFailure::NotLeader))).collect();
         };
@@ -60,7 +60,7 @@ impl<P, F: FetchWait> Partition<P, F> {
             }
         }
         let before = self.log.log_end_offset();
-        let mut requests = SmallVec::<[AppendRequest<'_>; 8]>::new();
+        let mut requests = SmallVec::<AppendRequest<'_>, 8>::new();
         for work in appends.iter() {
             requests.push(AppendRequest { batches: &work.batches, origin: work.origin, txn: work.txn });
         }

@@ -108,7 +108,7 @@ pub enum Acks {
 #[derive(Debug)]
 pub struct PartitionAppend<P> {
     /// Validated batches; they succeed or fail together.
-    pub batches: SmallVec<[AppendBatch; 1]>,
+    pub batches: SmallVec<AppendBatch, 1>,
     pub origin: AppendOrigin,
     pub txn: TxnCheck,
     pub acks: Acks,

@@ -121,7 +121,7 @@ impl<'a> Decoder<'a> {
             let index = self.index(branches.len(), |index, count| DecodeError::UnknownBranch { index, count })?;
             this = &self.types[branches[index]];
             is_wrapped = self.style == Style::Java && depth > 0 && this.full_name() != "null";
-            choice = Some(index).filter(|_| self.style == Style::Readable);
+            choice = (self.style == Style::Readable).then_some(index);
         }
         if is_wrapped {
             self.out.push('{');

@@ -127,7 +127,7 @@ impl<'a> Pair<'a, '_> {
             for (pattern, schema) in &node.pattern_properties {
                 let matches = self.patterns.matches(pattern, name, self.work)?.or_else(|| assumed(pattern));
                 is_additional &= matches == Some(false);
-                schemas.extend(Some(schema).filter(|_| matches == Some(true)));
+                schemas.extend((matches == Some(true)).then_some(schema));
             }
             schemas.extend(node.additional_properties.filter(|_| is_additional));
         }

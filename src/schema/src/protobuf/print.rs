@@ -183,7 +183,7 @@ impl Printer<'_> {
                 implied.insert(field.name(), message);
             }
         }
-        let queue = messages.iter().map(|message| Some(message).filter(|_| !names.contains(message.name())));
+        let queue = messages.iter().map(|message| (!names.contains(message.name())).then_some(message));
         let queue = queue.filter(|message| message.is_some() || !self.layout.is_identity()).collect();
         Nested { scope, queue, implied }
     }

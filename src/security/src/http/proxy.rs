@@ -55,7 +55,8 @@ impl Proxies {
             let (name, value) = find(name).or_else(|| find("all_proxy")).filter(|_| !exempt.contains(&"*"))?;
             Some(parse(&name, value.trim()))
         };
-        let hosts = Matcher::builder().all("http://proxy").no(format!("{ALWAYS_DIRECT},{}", exempt.join(","))).build();
+        let hosts =
+            Matcher::builder().all("http://proxy").no(format!("{ALWAYS_DIRECT},{}", exempt.join(","))).build_lossy();
         let services = CREDENTIAL_SERVICES.iter().filter_map(|name| Url::parse(&variable(name)?).ok());
         let services = services.filter(|url| url.scheme() == "http").collect();
         Proxies { http: choice("http_proxy"), https: choice("https_proxy"), hosts, services }

@@ -25,7 +25,7 @@ async fn handle(context: RequestContext, request: DescribeGroupsRequest) -> Desc
         group.authorized_operations = OPERATIONS_NOT_ASKED;
         if !budget.is_left().await {
             group.error_code = KafkaError::InvalidRequest.code();
-            group.error_message = Some(text(RESPONSE_TOO_LARGE)).filter(|_| version >= 6);
+            group.error_message = (version >= 6).then(|| text(RESPONSE_TOO_LARGE));
             response.groups.push(group);
             continue;
         }

@@ -250,7 +250,7 @@ fn without_repetitions(mut request: ProduceRequest) -> ProduceRequest {
 fn may_repeat(topics: &[TopicProduceData]) -> bool {
     const TOPICS_MAX: usize = 16;
     let repeats_partition = |topic: &TopicProduceData| {
-        let mut indexes: SmallVec<[i32; 64]> = topic.partition_data.iter().map(|partition| partition.index).collect();
+        let mut indexes: SmallVec<i32, 64> = topic.partition_data.iter().map(|partition| partition.index).collect();
         indexes.sort_unstable();
         !indexes.is_sorted_by(|a, b| a < b)
     };

@@ -482,7 +482,7 @@ impl Input {
             Memory::Growing(_) => return None,
         };
         let held = reading.map_or(0, Reservation::held) + self.ahead.as_ref().map_or(0, Reservation::held);
-        Some((held, reading.or(self.ahead.as_ref())?)).filter(|_| held > 0)
+        (held > 0).then_some((held, reading.or(self.ahead.as_ref())?))
     }
 }
 

@@ -59,7 +59,7 @@ impl Link {
         own: &OwnFields,
         deadline: Instant,
     ) -> io::Result<(Bytes, OwnFields)> {
-        let own = Some(own).filter(|_| matches!(self.kind, ControllerKind::Ottla { .. }));
+        let own = matches!(self.kind, ControllerKind::Ottla { .. }).then_some(own);
         let (response, response_fields) = call(&mut self.connection, body, own, deadline).await?;
         Ok((response, response_fields.unwrap_or_default()))
     }

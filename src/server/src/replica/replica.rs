@@ -279,7 +279,7 @@ impl State {
     }
 
     /// Appends or rejects all `works`, and leaves the list empty.
-    fn append_all(&mut self, works: &mut SmallVec<[PartitionAppend<ProduceToken>; 1]>) {
+    fn append_all(&mut self, works: &mut SmallVec<PartitionAppend<ProduceToken>, 1>) {
         if works.is_empty() {
             return;
         }
@@ -386,7 +386,7 @@ impl Handle for State {
 
     fn handle(&mut self, messages: &mut dyn Iterator<Item = Message>) {
         let mut works = SmallVec::new();
-        let mut unwritten: SmallVec<[_; 8]> = SmallVec::new();
+        let mut unwritten: SmallVec<_, 8> = SmallVec::new();
         for message in messages {
             match message {
                 Message::Append(QueuedAppend { append, memory }) => {
@@ -722,7 +722,7 @@ impl Replica {
         const POLLS_MAX: usize = 600;
         let flushing = self.actor.with(|state| {
             let log = state.partition.log_mut();
-            let end = Some(log.log_end_offset()).filter(|_| log.log_start_offset() < offset)?;
+            let end = (log.log_start_offset() < offset).then_some(log.log_end_offset())?;
             if let Some(request) = log.flush_request(end).ok()? {
                 state.effects.run((self.topic_id, self.index), LogEffect::Flush(request));
             }

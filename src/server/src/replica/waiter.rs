@@ -44,8 +44,7 @@ pub struct Parked(pub Arc<FetchWaiter>);
 impl FetchWait for Parked {
     fn on_readable(&self, bytes: u64) -> bool {
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
-        let before =
-            self.0.missing.fetch_update(Ordering::AcqRel, Ordering::Acquire, |m| Some(m.saturating_sub(bytes)));
+        let before = self.0.missing.try_update(Ordering::AcqRel, Ordering::Acquire, |m| Some(m.saturating_sub(bytes)));
         if before.unwrap_or(0).saturating_sub(bytes) <= 0 {
             self.0.done.store(true, Ordering::Release);
             self.0.notify.notify_one();

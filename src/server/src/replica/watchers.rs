@@ -12,7 +12,7 @@ use std::sync::{Arc, Weak};
 
 /// The fetchers of one replica.
 #[derive(Debug, Default)]
-pub(crate) struct Watchers(Mutex<SmallVec<[Watcher; 1]>>);
+pub(crate) struct Watchers(Mutex<SmallVec<Watcher, 1>>);
 
 #[derive(Debug)]
 struct Watcher {

@@ -139,7 +139,7 @@ impl Requests {
 
 /// The count of each error code in one response, which may contain thousands of codes.
 #[derive(Debug, Default)]
-pub(crate) struct ErrorCounts(SmallVec<[(i16, u64); 4]>);
+pub(crate) struct ErrorCounts(SmallVec<(i16, u64), 4>);
 
 impl ErrorCounts {
     pub(crate) fn codes(&self) -> impl Iterator<Item = i16> {

@@ -38,7 +38,7 @@ pub struct Logged {
     pub address: SocketAddr,
     pub user: Option<String>,
     /// The distinct error codes of the response, without NONE.
-    pub errors: SmallVec<[i16; 4]>,
+    pub errors: SmallVec<i16, 4>,
     pub fault: Option<u64>,
     pub names: Names,
     /// Why the node has closed the connection.

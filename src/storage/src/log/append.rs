@@ -88,12 +88,12 @@ impl StagedBatch {
 /// Appends that wait for one write.
 #[derive(Debug, Default)]
 pub(super) struct Stage {
-    batches: SmallVec<[StagedBatch; 1]>,
+    batches: SmallVec<StagedBatch, 1>,
     pub(super) bytes: u64,
     end_offset: i64,
     pending: Pending,
     /// The indexes of the staged requests.
-    requests: SmallVec<[usize; 4]>,
+    requests: SmallVec<usize, 4>,
 }
 
 impl Stage {
@@ -128,8 +128,8 @@ impl Log {
         requests: &[AppendRequest<'_>],
         leader_epoch: i32,
         now: Now,
-    ) -> SmallVec<[Result<AppendInfo, AppendError>; 1]> {
-        let mut results: SmallVec<[Result<AppendInfo, AppendError>; 1]> = SmallVec::with_capacity(requests.len());
+    ) -> SmallVec<Result<AppendInfo, AppendError>, 1> {
+        let mut results: SmallVec<Result<AppendInfo, AppendError>, 1> = SmallVec::with_capacity(requests.len());
         let mut stage = self.new_stage();
         for (index, request) in requests.iter().enumerate() {
             // Later appends must not overtake one that failed with a storage error, because the log accepts any first
@@ -326,7 +326,7 @@ impl Log {
         batches: &[AppendBatch],
         first_offset: i64,
         now: Now,
-        headers: &mut SmallVec<[BatchHeader; 1]>,
+        headers: &mut SmallVec<BatchHeader, 1>,
     ) -> Result<AppendInfo, AppendError> {
         let mut next_offset = first_offset;
         let mut max_timestamp = -1;

@@ -424,7 +424,7 @@ impl ProducerStateManager {
         pending: &Pending,
         end_offset: i64,
         wall_ms: i64,
-    ) -> SmallVec<[(CompletedTxn, i64); 1]> {
+    ) -> SmallVec<(CompletedTxn, i64), 1> {
         for entry in &pending.producers {
             let entry = ProducerStateEntry { written_ms: wall_ms, ..*entry };
             match self.producers.get_mut(&entry.producer_id) {

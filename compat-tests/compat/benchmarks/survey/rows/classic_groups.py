@@ -79,7 +79,7 @@ class Group:
     def timed(self, requests: list[Request]) -> list[Fields]:
         with self.stage.clock.operation():
             responses = self.at_once(requests)
-        return list(map(self.stage.checked, requests, responses))
+        return list(map(self.stage.checked, requests, responses, strict=False))
 
 
 @ROWS.add("JoinGroup: N members in a rebalance", 10)

@@ -102,7 +102,7 @@ pub(crate) async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<St
     for group in responses.flat_map(|response| response.groups).filter(|group| group.error_code == 0) {
         let all = group.members.iter().map(|it| {
             // Other protocol types, such as Kafka Connect, use their own assignment formats.
-            let assignment = Some(&it.member_assignment).filter(|_| &*group.protocol_type == "consumer");
+            let assignment = (&*group.protocol_type == "consumer").then_some(&it.member_assignment);
             let assignment = assignment.and_then(|bytes| ConsumerProtocolAssignment::decode_versioned(bytes).ok());
             let assigned = assignment.iter().flat_map(|all| &all.assigned_partitions);
             let topics = assigned.map(|of| (&*of.topic, &of.partitions[..]));

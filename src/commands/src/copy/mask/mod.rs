@@ -333,5 +333,5 @@ pub(crate) fn rewrite_encoded(
 fn json_schema_violation(part: Part<'_>, masked: &[u8]) -> Option<Invalid> {
     let Some(Encoding { schema: Schema::Json(schema), prefix_bytes, .. }) = part.encoding else { return None };
     let violation = |bytes: &[u8]| schema.encode_as_given(&String::from_utf8_lossy(&bytes[prefix_bytes..])).err();
-    Some(masked).filter(|_| masked != part.bytes).and_then(violation).filter(|_| violation(part.bytes).is_none())
+    (masked != part.bytes).then_some(masked).and_then(violation).filter(|_| violation(part.bytes).is_none())
 }

@@ -143,7 +143,7 @@ impl KafkaNode {
     fn write_snapshot(&mut self) {
         self.log.flush(now(0)).unwrap();
         let (state, (epoch, end_offset)) = (self.state(), self.end());
-        let voters = Some(&state.control.voters).filter(|_| state.control.kraft_version >= 1);
+        let voters = (state.control.kraft_version >= 1).then_some(&state.control.voters);
         let records = &state.loader.image().to_records();
         let new = NewCheckpoint { epoch, last_contained_log_timestamp: 0, voters, records, wall_ms: 0 };
         let name = SnapshotId { end_offset, epoch }.file_name();

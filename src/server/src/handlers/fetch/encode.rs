@@ -84,7 +84,7 @@ pub(super) struct Topic<'a> {
     pub name: &'a str,
     /// Id, sent from version 13 on.
     pub id: Uuid,
-    pub partitions: SmallVec<[&'a Partition; 2]>,
+    pub partitions: SmallVec<&'a Partition, 2>,
 }
 
 /// A response that borrows its names and partitions.
@@ -97,7 +97,7 @@ pub(super) struct Response<'a> {
     /// Session id, 0 for none.
     pub session_id: i32,
     /// Topics, grouped in order.
-    pub topics: SmallVec<[Topic<'a>; 1]>,
+    pub topics: SmallVec<Topic<'a>, 1>,
     /// (node id, host, port, rack) of current leaders.
     pub endpoints: Vec<(i32, String, i32, Option<String>)>,
 }
@@ -233,7 +233,6 @@ mod tests {
     use bytes::{Buf, Bytes};
     use kafka_protocol::messages::{BrokerId, FetchResponse, ProducerId, TopicName, fetch_response as kp};
     use kafka_protocol::protocol::{Encodable, StrBytes};
-    use smallvec::smallvec;
 
     #[test]
     fn a_follower_reads_the_compaction_report_and_other_decoders_skip_it() {
@@ -241,7 +240,7 @@ mod tests {
         let compacted = Partition { compaction: Some(report), ..Partition::error(3, 0) };
         let id = Uuid::from_u128(7);
         let plain = Partition::error(4, 0);
-        let topics = smallvec![Topic { name: "", id, partitions: smallvec![&compacted, &plain] }];
+        let topics = [Topic { name: "", id, partitions: [&compacted, &plain].into() }].into();
         let mut frame = FrameBuilder::new(BytesMut::from(&[0; 4][..]));
         Response { topics, ..Response::default() }.encode(&mut frame, 17).unwrap();
         let mut framed = BytesMut::new();
@@ -276,11 +275,7 @@ mod tests {
                 throttle_ms: 1,
                 error: if version >= 7 { 70 } else { 0 },
                 session_id: if version >= 7 { 9 } else { 0 },
-                topics: smallvec![Topic {
-                    name: "t",
-                    id: Uuid::from_u128(7),
-                    partitions: smallvec![&partition, &empty]
-                }],
+                topics: [Topic { name: "t", id: Uuid::from_u128(7), partitions: [&partition, &empty].into() }].into(),
                 endpoints: if version >= 16 { vec![(1, "h".into(), 9092, None)] } else { vec![] },
             };
             let mut frame = FrameBuilder::new(BytesMut::from(&[0; 4][..]));

@@ -25,7 +25,6 @@ use ottla_base::ids::{CLUSTER_METADATA_TOPIC, METADATA_TOPIC_ID};
 use ottla_controller::raft::served_log::{ObserverFetch, ObserverFetchResult};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_net::time;
-use smallvec::smallvec;
 use std::time::Duration;
 
 pub(super) async fn fetch(context: RequestContext, request: FetchRequest) -> Reply {
@@ -102,9 +101,9 @@ fn respond(context: &RequestContext, view: &MetadataLogView, partition: Partitio
     let is_here = |name: &str| context.version() >= 17 && name.eq_ignore_ascii_case(&context.connection.listener);
     let endpoint = view.leader.endpoints.iter().find(|(name, ..)| is_here(name));
     let endpoints = endpoint.map(|(_, host, port)| (view.leader.id, host.clone(), i32::from(*port), None));
-    let topic = Topic { name: CLUSTER_METADATA_TOPIC, id: METADATA_TOPIC_ID, partitions: smallvec![&partition] };
+    let topic = Topic { name: CLUSTER_METADATA_TOPIC, id: METADATA_TOPIC_ID, partitions: [&partition].into() };
     encoded(
         context,
-        &Response { topics: smallvec![topic], endpoints: endpoints.into_iter().collect(), ..Response::default() },
+        &Response { topics: [topic].into(), endpoints: endpoints.into_iter().collect(), ..Response::default() },
     )
 }

@@ -140,9 +140,7 @@ fn assemble<'a>(
         let name = partition.topic.as_deref().unwrap_or("");
         match response.topics.last_mut() {
             Some(topic) if topic.id == partition.topic_id && topic.name == name => topic.partitions.push(read),
-            _ => {
-                response.topics.push(Topic { name, id: partition.topic_id, partitions: SmallVec::from_slice(&[read]) })
-            }
+            _ => response.topics.push(Topic { name, id: partition.topic_id, partitions: [read].into() }),
         }
     }
     response

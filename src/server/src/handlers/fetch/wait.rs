@@ -45,7 +45,7 @@ pub(super) async fn wait(
         let has_news = timer.timeout_at(deadline, poll_fn(|cx| fetch.poll_news(cx))).await.is_ok();
         let image = node.metadata.image();
         let resolve = |id| image.topic_name(id).cloned();
-        let mut changed: SmallVec<[usize; 16]> = SmallVec::new();
+        let mut changed: SmallVec<usize, 16> = SmallVec::new();
         let heaviest = node.fetch_sessions.look_again(fetch, moment(node), resolve, |at| changed.push(at));
         drop(image);
         changed.iter().for_each(|at| reads.forget(*at));

@@ -38,7 +38,7 @@ pub(super) enum Failure {
 /// A field and its schema id, if it has one.
 type Use = (Field, Option<SchemaId>);
 /// The schema uses of a batch, sorted and without duplicates.
-type Uses = SmallVec<[Use; 4]>;
+type Uses = SmallVec<Use, 4>;
 
 /// Checks that the topic accepts every schema in the batch. `arrived` is an instant by which the request had arrived.
 /// The wait for the registry counts from it.

@@ -155,7 +155,7 @@ impl ReplicaManager {
                 return None;
             }
         }
-        let kept_as = Some(topic_id).filter(|_| !known.is_new).zip(self.keeps_until(topic_id, index, image));
+        let kept_as = (!known.is_new).then_some(topic_id).zip(self.keeps_until(topic_id, index, image));
         Some((known.directory, self.rename_closed(topic, index, &known, kind, kept_as).map_err(LogError::from)))
     }
 

@@ -187,6 +187,6 @@ impl Fault {
     /// Counts a hit. Returns false if the fault has expired or has no hits left.
     pub(crate) fn hit(&self) -> bool {
         let next = |hits| self.times.is_none_or(|times| hits < times).then_some(hits + 1);
-        self.is_in_time() && self.hits.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
+        self.is_in_time() && self.hits.try_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
     }
 }

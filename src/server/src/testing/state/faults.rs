@@ -29,7 +29,7 @@ pub struct Tap(pub(crate) Mutex<Seen>);
 pub(crate) struct Seen {
     subject: Subject,
     pub hit: Option<Arc<Fault>>,
-    pub errors: SmallVec<[i16; 4]>,
+    pub errors: SmallVec<i16, 4>,
     pub names: Names,
     pub cause: Option<Cause>,
     /// Whether a topic has failed. If so, `names` lists only the failed topics.

@@ -55,7 +55,7 @@ impl Log {
         self.open_files_for(stage, &segment)?;
         segment.keep_times_at_opening();
         let start = self.active.size;
-        let mut headers = SmallVec::<[[u8; RECORD_BATCH_OVERHEAD]; 8]>::new();
+        let mut headers = SmallVec::<[u8; RECORD_BATCH_OVERHEAD], 8>::new();
         for batch in stage.batches.iter().filter(|b| !b.has_header()) {
             headers.push(batch.header.to_bytes());
         }
@@ -123,7 +123,7 @@ impl Log {
         };
         let written = reserved.and_then(|()| {
             let mut heads = headers.iter().map(|header| header.as_slice());
-            let mut parts: SmallVec<[IoSlice<'_>; 8]> = SmallVec::new();
+            let mut parts: SmallVec<IoSlice<'_>, 8> = SmallVec::new();
             for batch in &stage.batches {
                 if !batch.has_header() {
                     parts.push(IoSlice::new(heads.next().unwrap_or(&[])));

@@ -9,12 +9,12 @@ use smallvec::SmallVec;
 #[derive(Debug, Default)]
 pub(crate) struct Pending {
     /// A later entry of a producer supersedes the earlier ones.
-    pub(super) producers: SmallVec<[ProducerStateEntry; 1]>,
+    pub(super) producers: SmallVec<ProducerStateEntry, 1>,
     /// The first offsets and producers of new transactions.
-    pub(super) started: SmallVec<[(i64, i64); 2]>,
+    pub(super) started: SmallVec<(i64, i64), 2>,
     /// The producers whose verification guards these appends have consumed.
-    pub(super) verified: SmallVec<[i64; 2]>,
-    pub completed: SmallVec<[CompletedTxn; 1]>,
+    pub(super) verified: SmallVec<i64, 2>,
+    pub completed: SmallVec<CompletedTxn, 1>,
     accepted: Lengths,
 }
 

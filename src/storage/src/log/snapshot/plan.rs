@@ -21,7 +21,7 @@ pub enum PlanPart {
 /// The result of a read. It starts with the batch that holds the fetch offset; the last batch may be partial.
 #[derive(Clone, Debug, Default)]
 pub struct FetchPlan {
-    pub parts: SmallVec<[PlanPart; 4]>,
+    pub parts: SmallVec<PlanPart, 4>,
     /// Bytes of all parts.
     pub size: u64,
     /// Offset of the first batch's first record; the fetch offset when there is nothing.

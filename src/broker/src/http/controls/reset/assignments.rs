@@ -52,7 +52,7 @@ pub(super) async fn members(node: &Arc<Node>, group: &Group) -> Vec<Member> {
             for group in response.iter().flat_map(|it| &it.groups) {
                 for it in &group.members {
                     // Other protocol types, such as Kafka Connect, use their own assignment formats.
-                    let bytes = Some(&it.member_assignment).filter(|_| &*group.protocol_type == "consumer");
+                    let bytes = (&*group.protocol_type == "consumer").then_some(&it.member_assignment);
                     let assignment = bytes.and_then(|bytes| ConsumerProtocolAssignment::decode_versioned(bytes).ok());
                     let assigned = assignment.iter().flat_map(|all| &all.assigned_partitions);
                     members.push(member(

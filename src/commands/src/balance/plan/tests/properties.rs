@@ -174,7 +174,7 @@ pub(super) fn random_list(rng: &mut Rng, broker_count: u64, factor: u64) -> Vec<
 fn with_disks(mut case: Case, rng: &mut Rng) -> Case {
     for broker in &mut case.brokers {
         let disk = Disk { total_bytes: 1_000_000, free_bytes: 199_950 + rng.below(500) };
-        broker.disk = Some(disk).filter(|_| !rng.one_in(5));
+        broker.disk = (!rng.one_in(5)).then_some(disk);
     }
     case
 }
