@@ -106,6 +106,9 @@ pub(crate) struct Deliveries {
     pub count: u64,
     /// How many of the deliveries went to `client` on a connection that had got the records before.
     pub rewinds: u64,
+    /// How many of the deliveries went to `client` again, on any connection.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repeats: Option<u64>,
     pub time_ms: i64,
 }
 
@@ -194,10 +197,11 @@ impl Observations {
                 let key = (partition, offset);
                 let earlier = self.deliveries.get(&key).filter(|it| it.topic_id == topic_id);
                 let count = earlier.map_or(0, |it| it.count) + 1;
-                let rewinds =
-                    earlier.filter(|it| it.client.is(client)).map_or(0, |it| it.rewinds) + u64::from(is_rewind);
-                self.deliveries
-                    .insert(key, Deliveries { client: client.clone(), topic_id, count, rewinds, time_ms: now_ms });
+                let own = earlier.filter(|it| it.client.is(client));
+                let rewinds = own.map_or(0, |it| it.rewinds) + u64::from(is_rewind);
+                let repeats = own.map(|it| it.repeats.unwrap_or(0) + 1);
+                let client = client.clone();
+                self.deliveries.insert(key, Deliveries { client, topic_id, count, rewinds, repeats, time_ms: now_ms });
             }
             Event::Blocked { partition, offset, since_ms, records, producer_id } => {
                 let earlier = self.blocked.remove(&partition).filter(|it| it.offset == offset);

@@ -164,6 +164,22 @@ fn an_offset_that_is_delivered_five_times_is_reported_until_a_commit_passes_it()
 }
 
 #[test]
+fn a_member_that_reconnects_at_each_seek_is_stuck_only_at_its_committed_offset() {
+    let mut cluster = Cluster::new();
+    let group = cluster.connect(COORDINATOR, "app");
+    cluster.join(&group, true, 1, 1);
+    cluster.look_up_offset(&group, Some(3));
+    for offset in [5, 3] {
+        for _ in 0..6 {
+            cluster.has_none();
+            let mut reader = cluster.connect(LEADER, "app");
+            cluster.fetch(&mut reader, offset, 10);
+        }
+    }
+    cluster.has("stuck-at-offset", &["offset 3 of orders-0 6 times", "seeks"]);
+}
+
+#[test]
 fn a_restart_after_a_commit_skips_nothing_and_a_new_topic_has_new_records() {
     let mut cluster = Cluster::new();
     let group = cluster.connect(COORDINATOR, "app");

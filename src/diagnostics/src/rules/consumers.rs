@@ -12,6 +12,7 @@ const RESET_MS_MAX: i64 = 15_000;
 /// The tolerated clock skew between two brokers.
 const SKEW_MS: i64 = 1_000;
 const DELIVERIES_MIN: u64 = 5;
+const SEEKS_BACK: &str = "It seeks back to that offset.";
 
 pub(crate) fn starts_at_end(nodes: &[Observations]) -> Vec<Case> {
     let mut found = BTreeMap::<_, Vec<_>>::new();
@@ -74,11 +75,18 @@ pub(crate) fn stuck_at_offset(nodes: &[Observations]) -> Vec<Case> {
         let is_passed = |committed: Option<i64>| committed.is_some_and(|committed| committed > *offset);
         // A fetch does not name its group, so attribute rewinds only if this client reads the partition in exactly one
         // group.
-        let seeks_back = it.rewinds + 1 >= DELIVERIES_MIN && positions.len() == 1;
+        let is_only_group = positions.len() == 1;
+        let (on_one_connection, on_any) = (it.rewinds + 1, it.repeats.unwrap_or(0) + 1);
         for (group, position) in positions.into_iter().filter(|(_, position)| !is_passed(position.committed)) {
             let (count, how) = match position.lookups {
-                _ if seeks_back => (it.rewinds + 1, "It seeks back to that offset."),
+                _ if is_only_group && on_one_connection >= DELIVERIES_MIN => (on_one_connection, SEEKS_BACK),
                 DELIVERIES_MIN.. => (it.count.min(position.lookups), "It restarts or rejoins from that offset."),
+                // franz-go reconnects at each seek. Other readers with its client id rarely begin at the group's offset.
+                lookups
+                    if is_only_group && position.committed == Some(*offset) && on_any >= lookups + DELIVERIES_MIN =>
+                {
+                    (on_any, SEEKS_BACK)
+                }
                 _ => continue,
             };
             let evidence = format!(
