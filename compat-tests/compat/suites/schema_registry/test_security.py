@@ -29,7 +29,8 @@ PLAIN = {
 def certificates(stage):
     folder = stage.directory()
     request = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
-    cache.command([*request, "-subj", "/CN=ca", "-keyout", "ca.key", "-out", "ca.pem"], cwd=folder)
+    authority = ["-subj", "/CN=ca", "-addext", "keyUsage=keyCertSign"]
+    cache.command([*request, *authority, "-keyout", "ca.key", "-out", "ca.pem"], cwd=folder)
     signed = ["-CA", "ca.pem", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE"]
     signed += ["-addext", "subjectAltName=DNS:localhost,IP:127.0.0.1"]
     for name in ("node", "admin", "reader"):
