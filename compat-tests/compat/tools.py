@@ -118,7 +118,7 @@ class ToolJvm:
         self.process = subprocess.Popen(
             # Constant identity hashes: tools print sets of enums and of options, whose order would be random.
             [*jdk.with_kafka(classes, log_level="warn"), *self.flags, "-XX:+UnlockExperimentalVMOptions",
-             "-XX:hashCode=2", "-Djava.security.manager=allow", "-XX:+DisplayVMOutputToStderr",
+             "-XX:hashCode=2", "-XX:+DisplayVMOutputToStderr",
              "--add-opens", "java.base/java.lang=ALL-UNNAMED", "ToolRunner"],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True, encoding="utf-8")
         threading.Thread(target=self.read, args=(self.process, self.pending), daemon=True).start()

@@ -14,6 +14,11 @@ import java.io.InputStream;
 import java.io.InputStreamReader;
 import java.io.OutputStream;
 import java.io.PrintStream;
+import java.lang.classfile.ClassFile;
+import java.lang.classfile.ClassHierarchyResolver;
+import java.lang.classfile.ClassTransform;
+import java.lang.classfile.instruction.InvokeInstruction;
+import java.lang.constant.ClassDesc;
 import java.lang.reflect.Field;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
@@ -192,25 +197,25 @@ public final class ToolRunner {
         throw new ToolExit();
     }
 
-    @SuppressWarnings("removal")
-    private static void interceptSystemExit() {
-        try {
-            System.setSecurityManager(new SecurityManager() {
-                @Override
-                public void checkPermission(java.security.Permission permission) {
-                }
-
-                @Override
-                public void checkPermission(java.security.Permission permission, Object context) {
-                }
-
-                @Override
-                public void checkExit(int status) {
-                    if (current() != null) ToolRunner.exit(status);
-                }
-            });
-        } catch (UnsupportedOperationException e) {
-            REAL_ERR.println("System.exit cannot be intercepted by this Java: " + e.getMessage());
+    /** Loads these classes with their calls of System.exit replaced by Kafka's Exit.exit, which ends only one run. */
+    private static void interceptSystemExit(String... names) throws IOException, ReflectiveOperationException {
+        ClassLoader loader = ToolRunner.class.getClassLoader();
+        ClassFile files = ClassFile.of(ClassFile.ClassHierarchyResolverOption.of(ClassHierarchyResolver.ofResourceParsing(loader)));
+        ClassTransform redirect = ClassTransform.transformingMethodBodies((code, element) -> {
+            if (element instanceof InvokeInstruction call && call.owner().asInternalName().equals("java/lang/System")
+                && call.name().equalsString("exit")) {
+                code.invokestatic(ClassDesc.of(Exit.class.getName()), "exit", call.typeSymbol());
+            } else {
+                code.with(element);
+            }
+        });
+        Method define = ClassLoader.class.getDeclaredMethod("defineClass", String.class, byte[].class, int.class, int.class);
+        define.setAccessible(true);
+        for (String name : names) {
+            try (InputStream original = loader.getResourceAsStream(name.replace('.', '/') + ".class")) {
+                byte[] bytes = files.transformClass(files.parse(original.readAllBytes()), redirect);
+                define.invoke(loader, name, bytes, 0, bytes.length);
+            }
         }
     }
 
@@ -284,7 +289,7 @@ public final class ToolRunner {
         }
     }
 
-    public static void main(String[] argv) throws IOException {
+    public static void main(String[] argv) throws IOException, ReflectiveOperationException {
         BufferedReader requests = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         System.setIn(DISPATCHING_IN);
         System.setOut(dispatching(false));
@@ -298,7 +303,9 @@ public final class ToolRunner {
                 run.hooks.add(hook);
             }
         });
-        interceptSystemExit();
+        interceptSystemExit("net.sourceforge.argparse4j.internal.ArgumentParserImpl",
+            "net.sourceforge.argparse4j.impl.action.VersionArgumentAction", "org.apache.kafka.tools.VerifiableProducer",
+            "org.apache.kafka.tools.VerifiableConsumer", "org.apache.kafka.tools.VerifiableShareConsumer");
         String line;
         while ((line = requests.readLine()) != null) {
             JsonNode request = JSON.readTree(line);

@@ -1,5 +1,5 @@
 """Writes src/protocol/src/generated: the table of all APIs with the shape of every message (for the audit), and typed
-codecs for the APIs that the kafka-protocol crate serves in part."""
+codecs for the APIs of `TYPED`."""
 
 from . import golden, rust
 from .schema import MAX, camel, intersect, snake
@@ -147,10 +147,10 @@ def files(jars, version):
     modules.sort(key=lambda m: m.name)
     ours = "".join(f"pub use super::{snake(m.name)}::{{self, {m.root.rust_name}}};\n" for m in modules)
     out["messages.rs"] = (HEAD.format(
-        title="Every request and response, in all its versions: ours where kafka-protocol lacks some, else kafka-protocol's.",
+        title="Every request and response, in all its versions: ours where we have a codec, else kafka-protocol's.",
         version=version) + "pub use kafka_protocol::messages::*;\n\n" + ours)
     out["mod.rs"] = (
-        "//! The table of APIs, and typed codecs for those that kafka-protocol serves in part.\n//!\n"
+        "//! The table of APIs, and typed codecs for some of them.\n//!\n"
         f"//! Written by `scripts/generate` from the message schemas of Apache Kafka {version}; do not edit.\n\n"
         "#![allow(missing_docs, clippy::field_reassign_with_default, clippy::nonminimal_bool)]\n\n"
         "#[cfg(test)]\npub(crate) mod crate_checks;\n"

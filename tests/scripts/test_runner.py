@@ -133,7 +133,7 @@ class Runner(Checkout):
     def test_the_shell_hands_over_to_python_or_says_that_there_is_none(self):
         self.suite("plain")
         self.assertEqual(self.start(self.script), 1)
-        self.assertIn("apt-get install python3", self.said)
+        self.assertIn("needs Python 3.14 or later", self.said)
         (self.root / "bin" / "python3").symlink_to(sys.executable)
         self.assertEqual(self.start(self.script, "plain"), 0)
 

@@ -256,6 +256,8 @@ fn each_version_of_each_api_has_a_codec() {
     }
     typed_messages!(ours);
     complete.sort();
+    // The crate has caught up with the APIs that have codecs of our own.
+    complete.dedup();
     assert_eq!(complete, APIS.iter().map(|api| api.key).collect::<Vec<_>>());
 }
 

@@ -1,7 +1,7 @@
 //! Kafka's protocol as bytes: frames, headers, the audit of what arrives, and the messages.
 //!
 //! Modules in reading order: [`frame`] (sizes of frames), [`header`], [`api`] (facts about each API), [`audit`],
-//! [`messages`] (every request and response: kafka-protocol's, or ours where that crate is missing a version),
+//! [`messages`] (every request and response: kafka-protocol's, or ours for a few APIs),
 //! [`generated`], [`own_tag`], [`lost_offsets`], [`unread_age`], [`repair`] (strings that are not UTF-8). Pure
 //! functions; runs on whatever thread calls it.
 //!

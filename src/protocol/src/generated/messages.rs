@@ -1,4 +1,4 @@
-//! Every request and response, in all its versions: ours where kafka-protocol lacks some, else kafka-protocol's.
+//! Every request and response, in all its versions: ours where we have a codec, else kafka-protocol's.
 //!
 //! Written by `scripts/generate` from the message schemas of Apache Kafka 4.4.0; do not edit.
 

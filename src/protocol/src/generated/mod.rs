@@ -1,4 +1,4 @@
-//! The table of APIs, and typed codecs for those that kafka-protocol serves in part.
+//! The table of APIs, and typed codecs for some of them.
 //!
 //! Written by `scripts/generate` from the message schemas of Apache Kafka 4.4.0; do not edit.
 

@@ -13,7 +13,6 @@ use crate::testing::intercept::{self, Observation};
 use ottla_base::errors::KafkaError;
 use ottla_diagnostics::{Cause, TopicPartition};
 use ottla_replication::fetch_session::{PartitionOutcome, SessionReply};
-use smallvec::SmallVec;
 use std::collections::BTreeSet;
 
 pub(super) fn respond(context: &RequestContext, params: &Params, fetch: &FetchPartitions, reads: &Reads) -> Reply {
