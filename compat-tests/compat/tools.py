@@ -88,7 +88,8 @@ def listing(directory: Path) -> Outcome:
         name = path.relative_to(directory)
         lines.append(f"{name} {path.stat().st_size}" if path.is_file() else f"{name}/")
         if path.name == "meta.properties":
-            lines += [f"  {line}" for line in path.read_text().splitlines()]
+            # The order of the keys depends on the release of Java. Comments sort first.
+            lines += [f"  {line}" for line in sorted(path.read_text().splitlines())]
     return Outcome(0, "".join(f"{line}\n" for line in lines), "")
 
 

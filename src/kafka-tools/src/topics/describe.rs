@@ -64,8 +64,8 @@ async fn chosen(client: &Client, options: &Options) -> Outcome<Vec<TopicDescript
         }
     };
     let mut topics = described.into_values().collect::<Result<Vec<_>, _>>()?;
-    // Reproduce the order of Kafka's tool, which passes the topics through two hash maps with these capacities.
-    for capacity in [topics.len() * 4 / 3 + 1, topics.len()] {
+    // Reproduce the order of Kafka's tool on Java 25, which passes the topics through two hash maps with these capacities.
+    for capacity in [(topics.len() * 4).div_ceil(3), topics.len()] {
         jdk::hash_order_sized(&mut topics, capacity, |topic| jdk::string_hash(&topic.name));
     }
     Ok(topics)
