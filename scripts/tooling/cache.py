@@ -146,14 +146,14 @@ def pip_install(package: str, folder: Path, *options: str) -> None:
     command([*install, *options, "--target", folder, package], tries=3)
 
 
-def virtual_environment(name: str, requirements: Path) -> Path:
+def virtual_environment(name: str, requirements: Path, *pip_options: str) -> Path:
     """Returns the interpreter of a cached virtual environment with the pinned requirements."""
 
     def build(path: Path) -> None:
         # A virtual environment cannot be moved, so it is created at its final path. `partial` only marks completion.
         target = path.parent / f"{path.name.removesuffix('.partial')}-{digest(requirements)}.venv"
         command(["python3", "-m", "venv", "--clear", "--without-pip", target])
-        options = ["-q", "--only-binary", ":all:", "-r", requirements]
+        options = ["-q", "--only-binary", ":all:", *pip_options, "-r", requirements]
         command([*pip(), "--python", target / "bin" / "python", "install", *options], tries=3)
 
     mark = ensure(f"venv-{name}", [requirements], build)

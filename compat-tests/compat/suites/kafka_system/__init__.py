@@ -37,5 +37,5 @@ COMMAND = Suite(
     "Apache Kafka's own system tests, with ducktape",
     options,
     has_target=True,
-    python=lambda: cache.virtual_environment("ducktape", FILES / "requirements.txt"),
+    python=lambda: cache.virtual_environment("ducktape", FILES / "requirements.txt", "--no-deps"),
 )
