@@ -222,7 +222,7 @@ impl Bug {
     const OF_DAMAGE: [(Bug, u64); 17] = [
         (Bug::RetriesAtOnce, 68),
         (Bug::LogsUnreported, 0),
-        (Bug::ShortLogUntold, 22),
+        (Bug::ShortLogUntold, 113),
         (Bug::LossForgotten, 1),
         (Bug::FollowerExpires, 2),
         (Bug::DamagedLeaderStays, 208),
@@ -257,7 +257,7 @@ impl Bug {
         (Bug::NamesakeAdopted, 0),
         (Bug::ErasedLogKept, 0),
         (Bug::KeptOffsetsDropped, 2),
-        (Bug::PartialUndeleteUnasked, 5),
+        (Bug::PartialUndeleteUnasked, 11),
     ];
 
     /// The bugs of a workload, each with the words that its failure must contain, if any, and its seed.
