@@ -34,7 +34,7 @@ pub(crate) struct Origin<'a> {
 
 /// The entries whose records are proposed, by raft's term and their offset.
 ///
-/// They outlive the leadership, because the next leader may still commit the records.
+/// The entries outlive the leadership, because the next leader may still commit the records.
 #[derive(Debug, Default)]
 pub(crate) struct Uncommitted(VecDeque<((u64, i64), Entry)>);
 

@@ -2,7 +2,7 @@
 //! a partition's leader.
 //!
 //! It is a ListOffsets request whose timestamps encode offsets, and which may name a partition several times. So it
-//! needs only Describe on the topic, and other brokers respond with an error or an ordinary offset, which lacks the mark.
+//! needs only Describe on the topic, and other brokers respond with an error or an ordinary offset without the mark.
 
 use crate::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use crate::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsResponse};

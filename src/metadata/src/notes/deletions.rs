@@ -64,9 +64,9 @@ pub struct Deletion {
 /// What has become of the data that was stored under a topic id.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Fate<'a> {
-    /// It belongs to this deleted topic, which has another id if it was restored and deleted again.
+    /// The data belongs to this deleted topic, which has another id if it was restored and deleted again.
     Kept(&'a Deletion),
-    /// It belongs to this topic.
+    /// The data belongs to this topic.
     Restored(&'a TopicImage),
     /// A record says that it must be deleted.
     Erased,

@@ -19,7 +19,7 @@ pub enum Change {
     /// New records are readable.
     Records,
     /// The replica leads or follows in another epoch, or has gone offline, or a follower must fetch again at once.
-    /// That ends the wait.
+    /// Such a change ends a fetch's wait.
     Role,
 }
 

@@ -45,11 +45,11 @@ pub struct KeptLog {
 pub enum Purpose<'a> {
     /// This topic can be undeleted. The log may yield to a shortage of disk space.
     Undelete(&'a Deletion),
-    /// It may be the broker's best copy of a restored partition, because a new log may be empty. It never yields.
+    /// The log may be the broker's best copy of a restored partition, because a new one may be empty. It never yields.
     Adoption,
     /// The metadata may lag, or come from a backup. The log stays until its own expiry, and may yield.
     Unknown,
-    /// It is to be removed.
+    /// The log is to be removed.
     None,
 }
 

@@ -23,9 +23,9 @@ use std::sync::atomic::Ordering;
 
 /// A log whose directory has been renamed.
 enum Renamed {
-    /// It is a stray, or is to be removed after this delay in ms.
+    /// The log is a stray, or is to be removed after this delay in ms.
     Away(PathBuf, u64),
-    /// It is kept for `ottla undelete`. The replica is that of a log that was open.
+    /// The log is kept for `ottla undelete`. The replica is that of a log that was open.
     Kept(KeptLog, Option<Arc<Replica>>),
 }
 
