@@ -1,8 +1,8 @@
 """Seeds, copy, restore, doctor, and starting and stopping. The CPU time is that of the command and the node."""
 
 import os
-import select
 import shutil
+import threading
 from dataclasses import replace
 from pathlib import Path
 
@@ -99,9 +99,11 @@ def stop(stage: Stage) -> None:
     """Unlike `Process.stop`, this notices the end at once."""
     running = stage.server.process.running
     assert running
-    with open(os.pidfd_open(running.pid), "rb", buffering=0) as exit_event:
-        running.terminate()
-        select.select([exit_event], [], [], TIMEOUT_SECONDS)
+    deadline = threading.Timer(TIMEOUT_SECONDS, running.kill)
+    deadline.start()
+    running.terminate()
+    os.waitid(os.P_PID, running.pid, os.WEXITED | os.WNOWAIT)
+    deadline.cancel()
     same(stage.server.process.ended(), 0)
 
 
