@@ -43,7 +43,7 @@ class Process:
 
     def __init__(self, home: Path, words: list[str], variables: Settings) -> None:
         self.home, self.words = home, words
-        passed_on = ("PATH", "OTTLA_TEST_WAIT_MS_MIN", "OTTLA_TEST_CGROUP_ROOT")
+        passed_on = ("PATH", "OTTLA_TEST_WAIT_MS_MIN", "OTTLA_TEST_CGROUP_ROOT", "LLVM_PROFILE_FILE")
         inherited = {name: os.environ[name] for name in passed_on if name in os.environ}
         self.variables = {**inherited, "TMPDIR": str(home), "XDG_STATE_HOME": str(home), **variables}
         self.running: subprocess.Popen[bytes] | None = None

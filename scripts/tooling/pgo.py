@@ -51,6 +51,7 @@ PHASES = [
     Phase("first records", ["--start", "--runs=2", "--kafka-runs=0", "--no-document"]),
     Phase("other cases", cases("4 5 cluster write write-tls read read-tls transactions shares write-cluster clients")),
     Phase("restarts", ["--first-read", "--rounds=1", "--scale=0.2"]),
+    Phase("copies", ["--only-ottla", "--rounds=1", "--scale=0.2", "--survey", "^copy"]),
 ]
 
 
