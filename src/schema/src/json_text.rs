@@ -83,6 +83,12 @@ pub(crate) fn check<'a>(text: &'a str, what: &'a str, each: impl FnMut(Token<'a>
     parser.end()
 }
 
+/// Like [`check`], but returns the tokens.
+pub(crate) fn tokens<'a>(text: &'a str, what: &'a str) -> Result<Vec<Token<'a>>, Invalid> {
+    let mut tokens = Vec::with_capacity((text.len() / 4).min(256));
+    check(text, what, |token| tokens.push(token)).map(|()| tokens)
+}
+
 struct Parser<'a> {
     text: &'a str,
     what: &'a str,

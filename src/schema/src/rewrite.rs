@@ -70,6 +70,11 @@ pub trait Rewriter {
     /// Replaces a number such as `-12.50` with one that has as many places and fits the same types.
     fn number(&mut self, value: &str) -> String;
 
+    /// Like [`Rewriter::number`], if the rewriter only reads.
+    fn read_number(&mut self, value: &str) {
+        self.number(value);
+    }
+
     /// Replaces an integer of a type with fewer than 32 bits. Both it and the result are in `range`.
     fn integer(&mut self, value: i64, range: RangeInclusive<i64>) -> i64 {
         self.number(&value.to_string()).parse().ok().filter(|new| range.contains(new)).unwrap_or(*range.end())

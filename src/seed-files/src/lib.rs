@@ -2,7 +2,7 @@
 //!
 //! [`text`] decodes a file, and [`yaml`] or [`json`] parses it into values that know their lines. [`fields`] names what
 //! a seed may have. [`records`] validates the records of a topic, and passes each one on as an [`entry`]. Most lines of a
-//! records file never become values, because `simple` reads them in one pass. [`truncation`] checks a copy's files.
+//! records file never become values, because [`simple`] reads them in one pass. [`truncation`] checks a copy's files.
 //!
 //! Invariant: a stream of JSON objects is read with one record in memory. Nothing here writes a file or knows a cluster.
 
@@ -12,7 +12,7 @@ pub mod fields;
 pub mod json;
 pub mod offsets;
 pub mod records;
-mod simple;
+pub mod simple;
 mod split;
 pub mod text;
 pub mod truncation;

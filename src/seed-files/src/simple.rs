@@ -16,7 +16,7 @@ const KEYS_MAX: usize = 64;
 
 /// The fields of a record, which are not yet checked against its topic.
 #[derive(Debug, Default)]
-pub(crate) struct Simple<'a> {
+pub struct Simple<'a> {
     pub key: Option<Data<'a>>,
     pub value: Option<Data<'a>>,
     pub headers: Vec<Header<'a>>,
@@ -27,7 +27,7 @@ pub(crate) struct Simple<'a> {
 }
 
 #[derive(Debug)]
-pub(crate) enum Data<'a> {
+pub enum Data<'a> {
     /// The contents of a string.
     Text(Cow<'a, [u8]>),
     /// Any other value, as compact JSON.
@@ -37,7 +37,7 @@ pub(crate) enum Data<'a> {
 }
 
 impl<'a> Data<'a> {
-    pub(crate) fn into_bytes(self) -> Cow<'a, [u8]> {
+    pub fn into_bytes(self) -> Cow<'a, [u8]> {
         match self {
             Data::Text(text) => text,
             Data::Json(bytes) | Data::Bytes(bytes) => bytes.into(),
@@ -47,7 +47,7 @@ impl<'a> Data<'a> {
 
 /// Its methods return `None` for whatever is invalid or unusual. The buffers are reused between records.
 #[derive(Debug, Default)]
-pub(crate) struct Parser<'a> {
+pub struct Parser<'a> {
     rest: &'a [u8],
     unescaped: Vec<u8>,
     json: Vec<u8>,
@@ -57,7 +57,7 @@ pub(crate) struct Parser<'a> {
 
 impl<'a> Parser<'a> {
     /// Returns the record with which `text` begins, and its length.
-    pub(crate) fn record(&mut self, text: &'a str) -> Option<(Simple<'a>, usize)> {
+    pub fn record(&mut self, text: &'a str) -> Option<(Simple<'a>, usize)> {
         const VALUE: u8 = 1;
         self.rest = text.as_bytes();
         let (mut record, mut seen) = (Simple::default(), 0);
@@ -216,8 +216,9 @@ impl<'a> Parser<'a> {
     /// A fraction stays unread, so that the caller does not find its next token.
     fn integer(&mut self) -> Option<i64> {
         let sign = if self.rest.starts_with(b"-") { -1 } else { 1 };
-        let digits = self.whole_part().filter(|digits| digits.len() <= i64::MAX.ilog10() as usize)?;
-        Some(sign * digits.iter().fold(0, |sum, digit| sum * 10 + i64::from(digit - b'0')))
+        self.whole_part()?
+            .iter()
+            .try_fold(0_i64, |sum, digit| sum.checked_mul(10)?.checked_add(sign * i64::from(digit - b'0')))
     }
 
     /// Skips a sign, and returns the digits after it.

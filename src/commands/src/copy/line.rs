@@ -7,23 +7,28 @@
 use super::limits::{OVERHEAD_BYTES, PREFIX_BYTES};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use core::fmt::NumBuffer;
 use ottla_client::consumer::TimestampType;
 use std::io::{self, BufRead, Write};
 
 pub(crate) const POSITION_BYTES_MAX: usize = 64;
-/// How much text is escaped at once. Twice as much space is reserved for it.
-const ESCAPE_BYTES: usize = 4096;
 
 /// Starts a line.
-pub(crate) fn write_position(partition: i32, offset: i64, out: &mut Vec<u8>) -> io::Result<()> {
-    write!(out, r#"{{"partition":{partition},"offset":{offset}"#)
+pub(crate) fn write_position(partition: i32, offset: i64, out: &mut Vec<u8>) {
+    write_number(br#"{"partition":"#, partition.into(), out);
+    write_number(br#","offset":"#, offset, out);
+}
+
+fn write_number(name: &[u8], number: i64, out: &mut Vec<u8>) {
+    out.extend_from_slice(name);
+    out.extend_from_slice(number.format_into(&mut NumBuffer::new()).as_bytes());
 }
 
 /// Reads a line, and appends it to `out` with a new position.
 pub(crate) fn read_moved(lines: &mut impl BufRead, partition: i32, offset: i64, out: &mut Vec<u8>) -> io::Result<()> {
     lines.skip_until(b',')?;
     lines.skip_until(b',')?;
-    write_position(partition, offset, out)?;
+    write_position(partition, offset, out);
     out.push(b',');
     if lines.read_until(b'\n', out)? == 0 { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(()) }
 }
@@ -49,7 +54,7 @@ impl Line<'_> {
     }
 
     pub(crate) fn write(&self, out: &mut Vec<u8>) -> io::Result<()> {
-        write!(out, r#","timestamp":{}"#, self.timestamp)?;
+        write_number(br#","timestamp":"#, self.timestamp, out);
         if self.timestamp_type == TimestampType::LogAppendTime {
             out.extend(br#","timestamp_type":"LogAppendTime""#);
         }
@@ -71,7 +76,7 @@ fn field(name: &str, bytes: Option<&[u8]>, out: &mut Vec<u8>) -> io::Result<()> 
     let Some(bytes) = bytes else { return out.write_all(b"\":null") };
     let name_end = out.len();
     out.extend(b"\":\"");
-    if str::from_utf8(bytes).is_err() || !bytes.chunks(ESCAPE_BYTES).all(|text| escape(text, out)) {
+    if str::from_utf8(bytes).is_err() || !escape(bytes, out) {
         out.truncate(name_end);
         out.extend(b"_base64\":\"");
         out.extend(STANDARD.encode(bytes).as_bytes());
@@ -81,53 +86,53 @@ fn field(name: &str, bytes: Option<&[u8]>, out: &mut Vec<u8>) -> io::Result<()> 
 
 /// Appends text with JSON's escapes. Returns false if it has a control character other than a tab or a line ending.
 ///
-/// This takes eight bytes at a time. serde_json takes one, and needs three to seven times as long.
-fn escape(mut text: &[u8], out: &mut Vec<u8>) -> bool {
-    let mut end = out.len();
-    out.resize(end + 2 * text.len(), 0);
-    let space = out.as_mut_slice();
-    loop {
-        while let (Some(word), Some(target)) = (text.first_chunk(), space[end..].first_chunk_mut()) {
-            *target = *word;
-            let special = special_bytes(u64::from_le_bytes(*word));
-            if special != 0 {
-                let plain = special.trailing_zeros() as usize / 8;
-                (text, end) = (&text[plain..], end + plain);
-                break;
-            }
-            (text, end) = (&text[8..], end + 8);
+/// JSON has a quote every few bytes, so this has no branch for them. serde_json needs several times as long.
+fn escape(text: &[u8], out: &mut Vec<u8>) -> bool {
+    /// For each byte: two bytes to write, how many of them count, and whether it is rejected.
+    const ESCAPES: [[u8; 4]; 256] = {
+        let (mut escapes, mut index) = ([[0; 4]; 256], 0);
+        while index < escapes.len() {
+            escapes[index] = match index as u8 {
+                byte @ (b'"' | b'\\') => [b'\\', byte, 2, 0],
+                b'\t' => [b'\\', b't', 2, 0],
+                b'\n' => [b'\\', b'n', 2, 0],
+                b'\r' => [b'\\', b'r', 2, 0],
+                byte => [byte, 0, 1, byte.is_ascii_control() as u8],
+            };
+            index += 1;
         }
-        let [byte, rest @ ..] = text else { break };
-        let (first, second, count) = match *byte {
-            b'"' | b'\\' => (b'\\', *byte, 2),
-            b'\t' => (b'\\', b't', 2),
-            b'\n' => (b'\\', b'n', 2),
-            b'\r' => (b'\\', b'r', 2),
-            ..b' ' | 127 => return false,
-            _ => (*byte, 0, 1),
-        };
-        (space[end], space[end + 1]) = (first, second);
-        (text, end) = (rest, end + count);
+        escapes
+    };
+    // The index is a byte, so no write needs a bounds check.
+    let mut escaped = [0; u8::MAX as usize + 2];
+    for piece in text.chunks(96) {
+        // Without an early exit, the compiler checks many bytes at once.
+        if !piece.iter().fold(false, |has, byte| has | byte.is_ascii_control() | (*byte == b'"') | (*byte == b'\\')) {
+            out.extend_from_slice(piece);
+            continue;
+        }
+        let (mut end, mut rejected) = (0_u8, 0);
+        for byte in piece {
+            let [first, second, count, is_rejected] = ESCAPES[usize::from(*byte)];
+            escaped[usize::from(end)..][..2].copy_from_slice(&[first, second]);
+            (end, rejected) = (end + count, rejected | is_rejected);
+        }
+        if rejected != 0 {
+            return false;
+        }
+        out.extend_from_slice(&escaped[..usize::from(end)]);
     }
-    out.truncate(end);
     true
-}
-
-/// Sets a bit in the lowest byte that is a control character, a quote or a backslash, and none in the bytes below it.
-fn special_bytes(word: u64) -> u64 {
-    const ONES: u64 = u64::MAX / 255;
-    // A subtraction sets the high bit of an ASCII byte only if it underflows.
-    let equal = |byte: u8| (word ^ (ONES * u64::from(byte))).wrapping_sub(ONES);
-    (word.wrapping_sub(ONES * 0x20) | equal(b'"') | equal(b'\\') | equal(127)) & !word & (ONES * 0x80)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ottla_seed_files::simple::{Data, Parser};
 
     #[test]
     fn every_character_at_every_position_is_escaped_as_by_serde_json() {
-        for (letter, before) in ('\0'..='\u{ff}').flat_map(|it| (0..18).chain([4095]).map(move |at| (it, at))) {
+        for (letter, before) in ('\0'..='\u{ff}').flat_map(|it| (0..18).chain([95, 96, 4095]).map(move |at| (it, at))) {
             for after in ["", "\"", "# é\\\\\"\"]and more"] {
                 let (text, mut out) = (format!("{}{letter}{after}", " ".repeat(before)), Vec::new());
                 field("v", Some(text.as_bytes()), &mut out).unwrap();
@@ -142,6 +147,22 @@ mod tests {
     }
 
     #[test]
+    fn the_search_reads_back_every_line() {
+        let (quotes, bytes) = ("\"".repeat(500), Vec::from_iter(0..=u8::MAX));
+        let payloads = [None, Some(&b""[..]), Some(quotes.as_bytes()), Some("é\\\n".as_bytes()), Some(&bytes)];
+        for (timestamp, payload) in [i64::MIN, -1, 0, 1, i64::MAX].into_iter().zip(payloads) {
+            let (timestamp_type, headers) = (TimestampType::LogAppendTime, &[(&bytes[..128], payload); 100]);
+            let mut out = Vec::new();
+            write_position(i32::MAX, i64::MAX, &mut out);
+            Line { timestamp, timestamp_type, payloads: [payload; 2], headers }.write(&mut out).unwrap();
+            let (read, length) = Parser::default().record(str::from_utf8(&out).unwrap()).unwrap();
+            assert_eq!((length, read.offset, read.timestamp_ms), (out.len(), Some(i64::MAX), Some(timestamp)));
+            assert_eq!(Vec::from_iter(read.headers.iter().map(|(name, it)| (name.as_bytes(), it.as_deref()))), headers);
+            assert!([read.key, read.value].into_iter().all(|it| it.map(Data::into_bytes).as_deref() == payload));
+        }
+    }
+
+    #[test]
     fn text_is_readable_and_other_bytes_are_base64() {
         let line = Line {
             timestamp: -1,
@@ -150,7 +171,7 @@ mod tests {
             headers: &[(b"h", None), (b"h", Some(b"")), (b"", Some(b"\xff"))],
         };
         let mut out = Vec::new();
-        write_position(1, 7, &mut out).unwrap();
+        write_position(1, 7, &mut out);
         line.write(&mut out).unwrap();
         let expected = concat!(
             r#"{"partition":1,"offset":7,"timestamp":-1,"key":"a\"\n","value_base64":"AAAAAQ==","#,

@@ -3,12 +3,12 @@
 
 use super::directory::Directory;
 use super::error::{CopyError, Result};
-use super::leaks::{self, Originals};
-use super::mask::{self, MaskAll, MaskError, Masked, Masker, Names, Replaced, Report};
+use super::leaks::Originals;
+use super::mask::{self, MaskAll, MaskError, Masked, Masker, Names, Report};
 use super::options::{Options, TopicPattern};
 use super::pool;
 use super::progress::note;
-use super::record::{Record, Run};
+use super::record::{MaskedRecord, Record, Run};
 use super::schemas::is_plausible;
 use super::secret::read_secret;
 use crate::doctor::text::{option, printable};
@@ -128,35 +128,32 @@ impl Masking {
     pub(super) fn mask<'r>(
         &mut self,
         runs: Vec<Run<'r>>,
-        mut write: impl FnMut(usize, &Record<'_>, &Masked) -> Result<()>,
+        mut write: impl FnMut(usize, &Record<'_>, &MaskedRecord<'_>) -> Result<()>,
     ) -> Result<()> {
         let jobs = Vec::from_iter(runs.into_iter().map(|run| (self.topics[&run.partition.topic].fork(), run)));
         let has_registry = self.has_registry;
-        let work = |all: &mut Option<MaskAll>, (mut masker, run): (Masker, Run<'r>)| {
-            let mut results = Vec::new();
-            let outcome = run.for_each(|record| {
-                results.push(mask_record(&mut masker, all.as_mut(), record).map_err(failed(record, has_registry))?);
-                Ok(())
-            });
-            outcome.map(|()| (run, results, masker.tally))
-        };
+        let work = |all: &mut Option<MaskAll>, (masker, run)| MaskedRun::of(masker, all.as_mut(), run, has_registry);
         pool::map(&mut self.threads, jobs, work, |outcome| {
-            let (run, results, tally) = outcome?;
-            let (topic, mut results) = (&run.partition.topic, results.into_iter());
+            let MaskedRun { originals, masked, window_bytes, masker: fork } = outcome?;
+            let topic = &originals.partition.topic;
             let masker = self.topics.get_mut(topic).expect("only planned topics are written");
-            masker.tally.merge(tally);
-            run.for_each(|record| {
-                let mut masked = results.next().expect("every record has a result");
+            masker.tally.merge(fork.tally);
+            fork.replaced.iter().for_each(|replaced| self.originals.add(replaced));
+            let (mut headers, mut new_headers) = (Vec::new(), Vec::new());
+            for (index, window_bytes) in window_bytes.into_iter().enumerate() {
+                let (original, mut record) =
+                    (originals.record(index, &mut headers), masked.record(index, &mut new_headers));
+                let mut salted = None;
                 if let Some(all) = &mut self.all
-                    && let Some(key) = record.part(Side::Key)
+                    && let Some(key) = original.part(Side::Key)
                 {
-                    all.separate_key(topic, masker, key, &mut masked).map_err(failed(record, has_registry))?;
+                    let outcome = all.separate_key(topic, masker, key, record.payloads[0], window_bytes);
+                    salted = outcome.map_err(failed(&original, has_registry))?;
                 }
-                for Replaced { mask, field, original, replacement } in &masked.replaced {
-                    self.originals.add(leaks::Masked { mask, field, original, replacement });
-                }
-                write(run.topic, record, &masked)
-            })
+                record.payloads[0] = salted.as_deref().or(record.payloads[0]);
+                write(originals.topic, &original, &MaskedRecord { record, window_bytes })?;
+            }
+            Ok(())
         })
     }
 
@@ -218,6 +215,31 @@ impl Masking {
     fn counts(&self, mask: &Mask) -> impl Iterator<Item = u64> {
         let topics = self.topics.iter().filter(|(topic, _)| matches!(mask.applies_to(topic), Ok(true)));
         topics.filter_map(|(_, masker)| masker.tally.matches.get(&mask.field).copied())
+    }
+}
+
+/// What a thread of the pool returns. It has few allocations, because another thread frees them, which is slow.
+struct MaskedRun<'a> {
+    originals: Run<'a>,
+    masked: Run<'a>,
+    window_bytes: Vec<usize>,
+    /// It has seen only these records.
+    masker: Masker,
+}
+
+impl<'a> MaskedRun<'a> {
+    fn of(mut masker: Masker, mut all: Option<&mut MaskAll>, originals: Run<'a>, has_registry: bool) -> Result<Self> {
+        let (mut masked, mut window_bytes) = (originals.like(), Vec::with_capacity(originals.len()));
+        let mut headers = Vec::new();
+        for index in 0..originals.len() {
+            let record = originals.record(index, &mut headers);
+            let new = mask_record(&mut masker, all.as_deref_mut(), &record).map_err(failed(&record, has_registry))?;
+            let headers = record.headers.iter().zip(&new.headers).map(|((name, _), it)| (*name, it.as_deref()));
+            let payloads = [new.key.as_deref(), new.value.as_deref()];
+            masked.push(&Record { payloads, headers: &Vec::from_iter(headers), ..record });
+            window_bytes.push(new.window_bytes);
+        }
+        Ok(MaskedRun { originals, masked, window_bytes, masker })
     }
 }
 

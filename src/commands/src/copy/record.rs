@@ -1,6 +1,5 @@
 //! A record as the masks and the writer see it, and a copy of consecutive ones that another thread can mask. Pure.
 
-use super::error::Result;
 use super::mask::{self, Encoding, Header, Part};
 use super::schemas::Resolved;
 use ottla_client::TopicPartition;
@@ -9,6 +8,10 @@ use ottla_kafka_tools::console::schemas::Schema;
 use ottla_record::schema_id::{Framing, SchemaId, Side};
 use std::ops::Range;
 
+/// The size of the records that one thread masks at a time.
+pub(super) const RUN_BYTES: usize = 64 << 10;
+
+#[derive(Clone, Copy)]
 pub(super) struct Record<'a> {
     pub partition: &'a TopicPartition,
     pub offset: i64,
@@ -42,6 +45,12 @@ impl<'a> Record<'a> {
         let framing = framing(side, self.payloads[side as usize]?, self.headers.iter().copied())?;
         self.schemas.get(&(side, framing.id)).is_none_or(Option::is_none).then_some(framing)
     }
+}
+
+pub(super) struct MaskedRecord<'a> {
+    pub record: Record<'a>,
+    /// See [`mask::Masked::window_bytes`].
+    pub window_bytes: usize,
 }
 
 /// Returns how a key or value names its schema. Numbers below 1 do not count: registries do not assign them, and every
@@ -90,37 +99,52 @@ impl<'a> Run<'a> {
         Run { topic, partition, schemas, bytes: Vec::new(), records: Vec::new(), headers: Vec::new() }
     }
 
+    /// Returns an empty run for the same partition, with space for somewhat more than this one holds.
+    pub(super) fn like(&self) -> Run<'a> {
+        let with_margin = |count: usize| count + count / 4;
+        Run {
+            bytes: Vec::with_capacity(with_margin(self.bytes.len().min(RUN_BYTES))),
+            records: Vec::with_capacity(with_margin(self.records.len())),
+            headers: Vec::new(),
+            ..*self
+        }
+    }
+
     pub(super) fn memory_bytes(&self) -> usize {
         self.bytes.len() + size_of_val(&self.records[..]) + size_of_val(&self.headers[..])
     }
 
-    pub(super) fn push(&mut self, record: &ConsumerRecord<'_>) {
+    pub(super) fn push(&mut self, record: &Record<'_>) {
         let mut store = |bytes: &[u8]| {
             self.bytes.extend_from_slice(bytes);
             self.bytes.len() - bytes.len()..self.bytes.len()
         };
-        let ConsumerRecord { offset, timestamp, timestamp_type, fields, .. } = *record;
-        let (payloads, first) = ([fields.key, fields.value].map(|it| it.map(&mut store)), self.headers.len());
-        self.headers.extend(fields.headers().map(|(name, value)| (store(name), value.map(&mut store))));
+        let Record { offset, timestamp, timestamp_type, payloads: [key, value], headers, .. } = *record;
+        let (payloads, first) = ([key.map(&mut store), value.map(&mut store)], self.headers.len());
+        self.headers.extend(headers.iter().map(|(name, value)| (store(name), value.map(&mut store))));
         self.records.push(Stored { offset, timestamp, timestamp_type, payloads, headers: first..self.headers.len() });
     }
 
-    pub(super) fn for_each(&self, mut visit: impl FnMut(&Record<'_>) -> Result<()>) -> Result<()> {
-        let (at, mut headers) = (|range: Range<usize>| &self.bytes[range], Vec::new());
-        for stored in &self.records {
-            headers.clear();
-            let ranges = self.headers[stored.headers.clone()].iter().cloned();
-            headers.extend(ranges.map(|(name, value)| (at(name), value.map(at))));
-            visit(&Record {
-                partition: self.partition,
-                offset: stored.offset,
-                timestamp: stored.timestamp,
-                timestamp_type: stored.timestamp_type,
-                payloads: stored.payloads.clone().map(|it| it.map(at)),
-                headers: &headers,
-                schemas: self.schemas,
-            })?;
+    pub(super) fn len(&self) -> usize {
+        self.records.len()
+    }
+
+    /// `headers` is a buffer that the caller reuses.
+    pub(super) fn record<'r: 'h, 'h>(&'r self, index: usize, headers: &'h mut Vec<Header<'r>>) -> Record<'h> {
+        let (at, stored) = (|range: &Range<usize>| &self.bytes[range.clone()], &self.records[index]);
+        headers.clear();
+        headers.extend(
+            self.headers[stored.headers.clone()].iter().map(|(name, value)| (at(name), value.as_ref().map(at))),
+        );
+        let [key, value] = &stored.payloads;
+        Record {
+            partition: self.partition,
+            offset: stored.offset,
+            timestamp: stored.timestamp,
+            timestamp_type: stored.timestamp_type,
+            payloads: [key.as_ref().map(at), value.as_ref().map(at)],
+            headers,
+            schemas: self.schemas,
         }
-        Ok(())
     }
 }

@@ -10,14 +10,11 @@ use super::placement;
 use super::plan::{self, Topic};
 use super::progress::note;
 use super::reader::{Reader, Source};
-use super::record::{Record, Run};
+use super::record::{RUN_BYTES, Record, Run};
 use super::schemas::{Schemas, TopicSchemas};
 use super::writer::{Output, TopicWriter};
 use crate::words::{bytes, some_of};
 use std::mem;
-
-/// The size of the records that one thread masks at a time.
-const RUN_BYTES: usize = 64 << 10;
 
 /// Returns the writer of each topic, with its schemas if the search needs them. The slices are final afterwards.
 pub(super) async fn run(
@@ -97,7 +94,8 @@ fn write(
         chunk.for_each(|record| {
             if run.memory_bytes() >= RUN_BYTES {
                 bytes += run.memory_bytes();
-                runs.push(mem::replace(&mut run, Run::new(topic, &chunk.partition, schemas)));
+                let next = run.like();
+                runs.push(mem::replace(&mut run, next));
             }
             // Decompression can make a response much larger than it was.
             if bytes >= masking.step_bytes() {
@@ -105,7 +103,7 @@ fn write(
                 masking
                     .mask(mem::take(&mut runs), |topic, it, masked| writers[topic].write(output, it, Some(masked)))?;
             }
-            run.push(record);
+            Record::with(record, schemas, |it| run.push(it));
             Ok(())
         })?;
         bytes += run.memory_bytes();

@@ -10,12 +10,12 @@ use super::files::Files;
 use super::groups::Groups;
 use super::limits::{FILE_BYTES_MAX, SEED_BYTES_MAX};
 use super::line::{self, Line, POSITION_BYTES_MAX};
-use super::mask::{Masked, may_be_long};
+use super::mask::{may_be_long, partition_keys};
 use super::options::Repartition;
 use super::placement::Placement;
 use super::plan::Topic;
 use super::progress::note;
-use super::record::Record;
+use super::record::{MaskedRecord, Record};
 use super::repartition::Sources;
 use super::schemas::is_plausible;
 use super::spool::Spool;
@@ -71,16 +71,16 @@ impl TopicWriter {
     }
 
     /// `masked` replaces the record's contents. It must be given in every topic that has a mask.
-    pub(super) fn write(&mut self, output: &mut Output, record: &Record<'_>, masked: Option<&Masked>) -> Result<()> {
+    pub(super) fn write(
+        &mut self,
+        output: &mut Output,
+        record: &Record<'_>,
+        masked: Option<&MaskedRecord<'_>>,
+    ) -> Result<()> {
         let [of_key, of_value] = Side::BOTH.map(|side| record.unknown_schema(side).filter(is_plausible));
         let is_long = of_key.zip(record.payloads[0]).is_some_and(|(it, key)| may_be_long(key, it.prefix_bytes));
         let is_schema_missing = of_value.is_some() || (of_key.is_some() && !is_long);
-        let (mut payloads, mut headers) = (record.payloads, record.headers);
-        let new_headers: Vec<_>;
-        if let Some(masked) = masked {
-            new_headers = headers.iter().zip(&masked.headers).map(|((name, _), it)| (*name, it.as_deref())).collect();
-            (payloads, headers) = ([masked.key.as_deref(), masked.value.as_deref()], &new_headers[..]);
-        }
+        let Record { payloads, headers, .. } = *masked.map_or(record, |it| &it.record);
         self.written.without_schema += usize::from(is_schema_missing);
         self.written.long_keys += usize::from(is_long && masked.is_none());
         self.written.altered += usize::from(headers.iter().any(|(key, _)| str::from_utf8(key).is_err()));
@@ -96,14 +96,14 @@ impl TopicWriter {
         let Output { spool, dir, repartition, line: text, .. } = output;
         let partition = record.partition.partition;
         text.clear();
-        line::write_position(partition, record.offset, text).map_err(Error::from)?;
+        line::write_position(partition, record.offset, text);
         let position_bytes = text.len();
         line.write(text).map_err(Error::from)?;
         if POSITION_BYTES_MAX + text.len() - position_bytes > FILE_BYTES_MAX {
             return Err(CopyError::RecordTooLarge { partition: record.partition.clone(), offset: record.offset });
         }
         if let Some(masked) = masked.filter(|_| *repartition != Repartition::Never) {
-            let [original, new] = masked.partition_keys(record.payloads[0]);
+            let [original, new] = partition_keys([record.payloads[0], payloads[0]], masked.window_bytes);
             let targets = self.placement.add(partition, original, new);
             self.sources.append(spool, dir, partition, record.timestamp, record.offset, targets)?;
         }

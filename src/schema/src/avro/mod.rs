@@ -171,7 +171,7 @@ impl Schema {
     }
 
     /// Replaces the values that `rewriter` selects in the bytes after the schema id.
-    pub fn rewrite(&self, payload: &[u8], rewriter: &mut dyn Rewriter) -> Result<Vec<u8>, Unreadable> {
+    pub fn rewrite(&self, payload: &[u8], rewriter: &mut impl Rewriter) -> Result<Vec<u8>, Unreadable> {
         rewrite::record(&self.types, self.root, payload, rewriter)
     }
 

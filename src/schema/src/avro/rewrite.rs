@@ -1,5 +1,7 @@
 //! Replaces values in Avro's binary encoding. Union branches and the blocks of arrays and maps are kept.
 
+use core::fmt::NumBuffer;
+
 use super::logical::LogicalType;
 use super::types::{Id, Kind, Primitive, Type, Types};
 use crate::rewrite::{self, NANOS_PER_SECOND, Rewriter, SECONDS_PER_DAY, Unreadable};
@@ -9,10 +11,12 @@ pub(super) fn record(
     types: &Types,
     root: Id,
     payload: &[u8],
-    rewriter: &mut dyn Rewriter,
+    rewriter: &mut impl Rewriter,
 ) -> Result<Vec<u8>, Unreadable> {
-    let out = Vec::with_capacity(payload.len());
-    let mut walker = Walker { types, rewriter, rest: payload, out, work: Work::default() };
+    let writes = !rewriter.only_reads();
+    // Pseudonyms are longer than most values.
+    let out = Vec::with_capacity(if writes { payload.len() + payload.len().min(1024) } else { 0 });
+    let mut walker = Walker { types, rewriter, writes, rest: payload, out, work: Work::default() };
     // Confluent's serializers write the bytes of this schema without their length.
     if let Kind::Primitive(Primitive::Bytes) = types[root].kind {
         return Ok(walker.bytes(&types[root], payload)?.unwrap_or_else(|| payload.to_vec()));
@@ -24,15 +28,16 @@ pub(super) fn record(
     Ok(walker.out)
 }
 
-struct Walker<'a> {
+struct Walker<'a, R> {
     types: &'a Types,
-    rewriter: &'a mut dyn Rewriter,
+    rewriter: &'a mut R,
+    writes: bool,
     rest: &'a [u8],
     out: Vec<u8>,
     work: Work,
 }
 
-impl Walker<'_> {
+impl<R: Rewriter> Walker<'_, R> {
     fn value(&mut self, id: Id, depth: usize) -> Result<(), Unreadable> {
         if depth > DEPTH_MAX {
             return Err(Unreadable::TooDeep);
@@ -70,7 +75,9 @@ impl Walker<'_> {
 
     /// Writes `new`, or else the bytes that have been read since `start`.
     fn write(&mut self, start: &[u8], new: Option<Vec<u8>>) {
-        self.out.extend(new.as_deref().unwrap_or(&start[..start.len() - self.rest.len()]));
+        if self.writes {
+            self.out.extend(new.as_deref().unwrap_or(&start[..start.len() - self.rest.len()]));
+        }
     }
 
     fn blocks(&mut self, inner: Id, is_map: bool, depth: usize) -> Result<(), Unreadable> {
@@ -124,6 +131,10 @@ impl Walker<'_> {
             Kind::Enum { symbols, .. } => read_index(rest, symbols.len()).map(|_| is_selected.then(|| long(0))),
             Kind::Primitive(Primitive::Int | Primitive::Long) => {
                 let value = read_long(rest)?;
+                if is_selected && !self.writes && this.logical.is_none() {
+                    self.rewriter.read_number(value.format_into(&mut NumBuffer::new()));
+                    return Ok(None);
+                }
                 is_selected.then(|| self.integer(this, value).map(long)).transpose()
             }
             Kind::Primitive(Primitive::Float) => {

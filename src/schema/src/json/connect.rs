@@ -176,7 +176,7 @@ impl Type {
     }
 
     /// Replaces a selected JSON number. One that does not fit the type is replaced as if it had none.
-    pub(super) fn number(&self, rewriter: &mut dyn Rewriter, token: &str) -> Result<String, Unreadable> {
+    pub(super) fn number(&self, rewriter: &mut impl Rewriter, token: &str) -> Result<String, Unreadable> {
         let mut seconds = |value: i64, unit_nanos: i128| i64::from(rewriter.time(i128::from(value) * unit_nanos));
         let integer = match (self, token.parse::<i64>()) {
             (Type::Date, Ok(days)) => seconds(days, NANOS_PER_SECOND * i128::from(SECONDS_PER_DAY)) / SECONDS_PER_DAY,
@@ -194,7 +194,7 @@ impl Type {
         Ok(integer.to_string())
     }
 
-    fn scientific(&self, rewriter: &mut dyn Rewriter, token: &str) -> Option<String> {
+    fn scientific(&self, rewriter: &mut impl Rewriter, token: &str) -> Option<String> {
         if let Type::Decimal { .. } = self {
             // With `decimal.format=NUMERIC`, the spelling of a number determines its scale.
             let (digits, exponent) = token.split_once(['e', 'E'])?;
@@ -209,7 +209,7 @@ impl Type {
     }
 
     /// Returns the replacement of a JSON string, if any. The string need not be selected.
-    pub(super) fn string(&self, rewriter: &mut dyn Rewriter, value: &str) -> Result<Option<Vec<u8>>, Unreadable> {
+    pub(super) fn string(&self, rewriter: &mut impl Rewriter, value: &str) -> Result<Option<Vec<u8>>, Unreadable> {
         if matches!(self, Type::Bytes | Type::Bits { .. } | Type::Decimal { .. })
             && let Ok(bytes) = BASE64_STANDARD.decode(value)
         {
@@ -237,7 +237,7 @@ impl Type {
         }
     }
 
-    fn bytes(&self, rewriter: &mut dyn Rewriter, value: &[u8]) -> Result<Option<Vec<u8>>, Unreadable> {
+    fn bytes(&self, rewriter: &mut impl Rewriter, value: &[u8]) -> Result<Option<Vec<u8>>, Unreadable> {
         match *self {
             Type::Decimal { .. } | Type::Bits { .. } if !rewriter.is_selected() => {
                 rewriter.skipped();
@@ -269,7 +269,7 @@ fn first_symbol(allowed: &str) -> Option<String> {
 }
 
 /// Replaces each number in a period such as `P1Y2M3DT4H5M6.78S`.
-fn interval(rewriter: &mut dyn Rewriter, value: &str) -> String {
+fn interval(rewriter: &mut impl Rewriter, value: &str) -> String {
     let mut out = String::new();
     for part in value.split_inclusive(char::is_alphabetic) {
         let number = part.trim_end_matches(char::is_alphabetic);

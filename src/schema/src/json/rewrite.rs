@@ -8,19 +8,18 @@ use crate::json_text::{self, Dialect, Token};
 use crate::rewrite::{Rewriter, Unreadable};
 
 /// Replaces the values that `rewriter` selects. The rewriter is not called unless the whole text is valid JSON.
-pub fn rewrite(payload: &[u8], rewriter: &mut dyn Rewriter) -> Result<Vec<u8>, Unreadable> {
+pub fn rewrite(payload: &[u8], rewriter: &mut impl Rewriter) -> Result<Vec<u8>, Unreadable> {
     walk(payload, rewriter, false)
 }
 
 /// Like [`rewrite`], but in Kafka Connect's envelope, at any depth, the schema stays and gives the payload its types.
-pub fn rewrite_connect(payload: &[u8], rewriter: &mut dyn Rewriter) -> Result<Vec<u8>, Unreadable> {
+pub fn rewrite_connect(payload: &[u8], rewriter: &mut impl Rewriter) -> Result<Vec<u8>, Unreadable> {
     walk(payload, rewriter, true)
 }
 
-fn walk(payload: &[u8], rewriter: &mut dyn Rewriter, finds_envelopes: bool) -> Result<Vec<u8>, Unreadable> {
+fn walk(payload: &[u8], rewriter: &mut impl Rewriter, finds_envelopes: bool) -> Result<Vec<u8>, Unreadable> {
     let text = str::from_utf8(payload).map_err(|_| Unreadable::NotJson(Invalid("it is not JSON in UTF-8".into())))?;
-    let mut tokens = Vec::with_capacity((text.len() / 4).min(256));
-    json_text::check(text, "it", |token| tokens.push(token)).map_err(Unreadable::NotJson)?;
+    let tokens = json_text::tokens(text, "it").map_err(Unreadable::NotJson)?;
     let writes = !rewriter.only_reads();
     // Pseudonyms are longer than most values.
     let out = String::with_capacity(if writes { text.len() + text.len().min(1024) } else { 0 });
@@ -30,8 +29,8 @@ fn walk(payload: &[u8], rewriter: &mut dyn Rewriter, finds_envelopes: bool) -> R
 }
 
 /// Walks text whose syntax and depth have been checked.
-struct Walker<'a> {
-    rewriter: &'a mut dyn Rewriter,
+struct Walker<'a, R> {
+    rewriter: &'a mut R,
     finds_envelopes: bool,
     writes: bool,
     text: &'a str,
@@ -41,18 +40,30 @@ struct Walker<'a> {
     out: String,
 }
 
-impl<'a> Walker<'a> {
+impl<'a, R: Rewriter> Walker<'a, R> {
     #[inline(always)]
     fn take(&mut self) -> Result<Token<'a>, Unreadable> {
         self.rest.split_off_first().copied().ok_or(Unreadable::Malformed)
     }
 
+    #[inline(always)]
     fn value(&mut self, kind: &Type) -> Result<(), Unreadable> {
-        let (text, mut start) = (self.text, self.rest);
-        let token = match self.take()? {
-            Token { text: bracket @ ("{" | "["), .. } => bracket,
-            token => return self.scalar(token, kind),
-        };
+        let start = self.rest;
+        match self.take()? {
+            // Most values are strings without a type.
+            token if token.is_plain && matches!(kind, Type::Plain) => {
+                let new = self.rewriter.utf8(&token.unquoted())?;
+                self.write_string(token.text, new);
+                Ok(())
+            }
+            Token { text: bracket @ ("{" | "["), .. } => self.container(bracket, start, kind),
+            token => self.scalar(token, kind),
+        }
+    }
+
+    /// `start` begins with `token`, the opening bracket.
+    fn container(&mut self, token: &str, mut start: &'a [Token<'a>], kind: &Type) -> Result<(), Unreadable> {
+        let text = self.text;
         let described = if token == "{" && self.finds_envelopes { self_described(text, self.rest, kind) } else { None };
         let kind = described.as_ref().unwrap_or(kind);
         let declared = LazyCell::new(move || schema_type(text, take_value(&mut start)?));
@@ -69,6 +80,7 @@ impl<'a> Walker<'a> {
     }
 
     /// If the object is a schema, `declared` is the type that it describes.
+    #[inline(always)]
     fn member(
         &mut self,
         object: &Type,
@@ -123,6 +135,9 @@ impl<'a> Walker<'a> {
             "null" => {}
             _ if !self.rewriter.is_selected() => self.rewriter.skipped(),
             "true" | "false" => self.replace(token, |out| *out += "false"),
+            _ if !self.writes && matches!(kind, Type::Plain) && !token.bytes().any(|it| matches!(it, b'e' | b'E')) => {
+                self.rewriter.read_number(token);
+            }
             _ => {
                 let new = kind.number(self.rewriter, token)?;
                 self.replace(token, |out| *out += &new);

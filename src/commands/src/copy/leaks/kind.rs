@@ -1,6 +1,7 @@
 //! Decides how much it means to find a masked value again. Pure.
 
 use regex::Regex;
+use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::LazyLock;
 
@@ -98,6 +99,12 @@ impl Kind {
         let is_phrase = is_long && (is_name || digits > 0 || lower.len() >= SENTENCE_BYTES_MIN);
         (hint != Hint::Category).then_some(if is_phrase { Kind::Phrase } else { Kind::Word })
     }
+}
+
+pub(super) fn lowercase(text: &str) -> Cow<'_, str> {
+    // Without an early exit, the compiler checks many bytes at once.
+    let may_change = text.bytes().fold(false, |may, byte| may | byte.is_ascii_uppercase() | !byte.is_ascii());
+    if may_change { text.to_lowercase().into() } else { text.into() }
 }
 
 pub(super) fn is_id(text: &[u8]) -> bool {

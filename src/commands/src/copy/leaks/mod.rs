@@ -21,7 +21,7 @@ mod search;
 #[cfg(test)]
 mod tests;
 
-pub(super) use originals::{Masked, Originals};
+pub(super) use originals::Originals;
 pub(super) use report::Problem;
 
 use super::catalog::{Version, VersionKey};

@@ -3,7 +3,8 @@
 //! The hashes never leave the process, so they need no secret, and equal data gives an equal sample. A lookup matches
 //! by chance with a probability of 10^-13 at most.
 
-use super::kind::{Hint, Kind, WORD_BYTES_MIN, is_identifier};
+use super::super::mask::Replaced;
+use super::kind::{Hint, Kind, WORD_BYTES_MIN, is_identifier, lowercase};
 use foldhash::fast::RandomState;
 use std::collections::{BTreeMap, HashMap};
 use std::iter::successors;
@@ -20,17 +21,6 @@ pub(crate) const COMPARED_BYTES_MAX: usize = 256;
 /// A field that repeats so few values is like an enum. There are about 250 countries.
 const CATEGORIES_MAX: u64 = 300;
 
-/// A value that was masked. Numbers and UUIDs are given as text.
-#[derive(Clone, Copy)]
-pub(crate) struct Masked<'a> {
-    /// The value of `--mask`.
-    pub mask: &'a str,
-    /// The innermost name of the field, if any.
-    pub field: &'a str,
-    pub original: &'a [u8],
-    pub replacement: &'a [u8],
-}
-
 pub(crate) struct Originals {
     /// The key is a hash. As bytes, it needs no padding.
     entries: HashMap<[u8; 8], Entry, RandomState>,
@@ -38,9 +28,9 @@ pub(crate) struct Originals {
     /// Only hashes with this many leading zeros are kept.
     halvings: u32,
     /// For the hash of a value's first bytes, one bit for each length modulo 32. It rules out most positions of a text.
-    heads: Vec<u32>,
-    /// One bit for each of `heads` that is not zero. Unlike those, it fits into a core's cache.
-    used_heads: Vec<u64>,
+    heads: Box<[u32; HEADS]>,
+    /// A Bloom filter of the values' first bytes. Unlike `heads`, it fits into a core's cache.
+    used_heads: Box<[u64; HEADS / 64]>,
     longest: usize,
     /// A Bloom filter of all values that could pass for a field name, however short, so that none is printed.
     names: Vec<u64>,
@@ -82,8 +72,8 @@ impl Default for Originals {
             entries: HashMap::default(),
             entries_max: ENTRIES_MAX,
             halvings: 0,
-            heads: vec![0; HEADS],
-            used_heads: vec![0; HEADS / 64],
+            heads: zeros(),
+            used_heads: zeros(),
             longest: 0,
             names: vec![0; NAME_BLOCKS],
             sources: Vec::new(),
@@ -95,10 +85,10 @@ impl Default for Originals {
 }
 
 impl Originals {
-    pub(crate) fn add(&mut self, masked: Masked<'_>) {
+    pub(crate) fn add(&mut self, masked: Replaced<'_>) {
         let index = self.source_index(masked.mask, masked.field);
         let (text, replacement) = (trimmed(masked.original), trimmed(masked.replacement));
-        let lower = text.to_lowercase();
+        let lower = lowercase(text);
         if !lower.trim_start_matches('@').contains('@') && is_identifier(&lower.replace(' ', "_")) {
             let (block, bits) = name_bits(&lower);
             self.names[block] |= bits;
@@ -139,8 +129,8 @@ impl Originals {
 
     fn insert(&mut self, value: &[u8], kind: Kind, index: u8) {
         let (Some(key), Some(head)) = (self.key(value), head(value)) else { return };
-        self.heads[head] |= 1 << (value.len() % 32);
-        self.used_heads[head / 64] |= 1 << (head % 64);
+        self.heads[head.index] |= 1 << (value.len() % 32);
+        self.used_heads[head.index / 64] |= head.bits;
         self.longest = self.longest.max(value.len());
         self.has_words |= kind == Kind::Word;
         let (weight, is_crowded) = (self.one_in(), kind == Kind::Id && self.neighbours(value).next().is_some());
@@ -203,13 +193,13 @@ impl Originals {
     /// Whether a masked value may begin at the start of `text`, in any case of its ASCII letters.
     #[inline]
     pub(super) fn may_begin(&self, text: &[u8]) -> bool {
-        head(text).is_some_and(|head| self.used_heads[head / 64] >> (head % 64) & 1 == 1)
+        head(text).is_some_and(|head| self.used_heads[head.index / 64] & head.bits == head.bits)
     }
 
     /// Returns the lengths that a masked value at the start of `text` can have.
     #[inline]
     pub(super) fn lengths(&self, text: &[u8]) -> impl Iterator<Item = usize> + use<> {
-        let bits = head(text).filter(|_| self.may_begin(text)).map_or(0, |head| self.heads[head]);
+        let bits = head(text).filter(|_| self.may_begin(text)).map_or(0, |head| self.heads[head.index]);
         let end = if bits == 0 { 0 } else { self.longest.min(text.len()) + 1 };
         // The distance from each length to the next one whose bit is set.
         let from = move |length: usize| length + bits.rotate_right(length as u32 % 32).trailing_zeros() as usize;
@@ -249,10 +239,23 @@ fn trimmed(value: &[u8]) -> &str {
     str::from_utf8(value).unwrap_or_default().trim().trim_start_matches('-')
 }
 
-fn head(text: &[u8]) -> Option<usize> {
+fn zeros<T: Clone + Default, const N: usize>() -> Box<[T; N]> {
+    vec![T::default(); N].try_into().ok().expect("the length is N")
+}
+
+/// The hash of a value's first bytes.
+struct Head {
+    index: usize,
+    /// Its bits in a block of `used_heads`.
+    bits: u64,
+}
+
+#[inline]
+fn head(text: &[u8]) -> Option<Head> {
     let [a, b, c, d, e, f] = *text.first_chunk::<WORD_BYTES_MIN>()?;
     let ignoring_case = u64::from_le_bytes([a, b, c, d, e, f, 0, 0]) | 0x2020_2020_2020;
-    Some((ignoring_case.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - HEADS.ilog2())) as usize)
+    let hash = ignoring_case.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - HEADS.ilog2() - 6);
+    Some(Head { index: (hash >> 6) as usize, bits: 1 << (hash & 63) | 1 << (hash >> 6 & 63) })
 }
 
 /// Separators are ignored, because the name `ada_king` would reveal "Ada King".

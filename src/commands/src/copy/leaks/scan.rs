@@ -7,12 +7,10 @@ use super::evidence::Clue;
 use super::kind::WORD_BYTES_MIN;
 use super::originals::Originals;
 use super::search::Search;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use ottla_record::schema_id::Side;
 use ottla_schema::json;
 use ottla_schema::rewrite::{Rewriter, Unreadable};
-use serde::Deserialize;
+use ottla_seed_files::simple::{Data, Parser, Simple};
 use std::collections::BTreeMap;
 use std::io;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -48,39 +46,17 @@ pub(super) struct Clues {
     pub found: Vec<(usize, u64, Clue)>,
 }
 
-/// A line of a records file. A header has the same form, with its name as the key.
-#[derive(Deserialize)]
-struct Line {
-    key: Option<String>,
-    key_base64: Option<String>,
-    value: Option<String>,
-    value_base64: Option<String>,
-    #[serde(default)]
-    headers: Vec<Line>,
-}
-
-impl Line {
-    fn take_payloads(&mut self) -> io::Result<[Option<Vec<u8>>; 2]> {
-        let bytes = |text: Option<String>, base64: Option<String>| match base64 {
-            Some(base64) => STANDARD.decode(base64).map(Some).map_err(|_| unexpected()),
-            None => Ok(text.map(String::into_bytes)),
-        };
-        Ok([bytes(self.key.take(), self.key_base64.take())?, bytes(self.value.take(), self.value_base64.take())?])
-    }
-}
-
-/// A parser's own message could quote the record.
-fn unexpected() -> io::Error {
-    io::Error::other("a line differs from what was written")
-}
-
-/// Searches complete lines of a records file. `schemas` are those of its topic.
+/// Searches complete lines of a records file, as a seed's loader reads them. `schemas` are those of its topic.
 pub(super) fn lines(originals: &Originals, schemas: &Resolved, text: &[u8]) -> io::Result<Clues> {
+    let unexpected = || io::Error::other("a line differs from what was written");
     let (clues, indexes, names, starts) = Default::default();
     let part = Part::Value;
     let mut scan = Scan { originals, clues, indexes, part, names, starts, embedded: 0, has_skipped: false };
-    for line in str::from_utf8(text).map_err(|_| unexpected())?.lines() {
-        scan.record(schemas, serde_json::from_str(line).map_err(|_| unexpected())?)?;
+    let (mut rest, mut parser) = (str::from_utf8(text).map_err(|_| unexpected())?, Parser::default());
+    while !rest.is_empty() {
+        let (line, length) = parser.record(rest).ok_or_else(unexpected)?;
+        scan.record(schemas, line);
+        rest = &rest[length..];
     }
     Ok(scan.clues)
 }
@@ -100,12 +76,10 @@ struct Scan<'a> {
 }
 
 impl Scan<'_> {
-    fn record(&mut self, schemas: &Resolved, mut line: Line) -> io::Result<()> {
+    fn record(&mut self, schemas: &Resolved, line: Simple<'_>) {
         self.clues.records += 1;
-        let owned = line.headers.iter_mut().map(Line::take_payloads).collect::<io::Result<Vec<_>>>()?;
-        let headers = owned.iter().map(|[name, value]| (name.as_deref().unwrap_or_default(), value.as_deref()));
-        let headers = Vec::from_iter(headers);
-        let payloads = line.take_payloads()?;
+        let headers = Vec::from_iter(line.headers.iter().map(|(name, value)| (name.as_bytes(), value.as_deref())));
+        let payloads = [line.key.map(Data::into_bytes), line.value.map(Data::into_bytes)];
         for (side, part) in [(Side::Key, Part::Key), (Side::Value, Part::Value)] {
             let Some(bytes) = &payloads[side as usize] else { continue };
             (self.part, self.has_skipped) = (part, false);
@@ -120,12 +94,11 @@ impl Scan<'_> {
             }
         }
         self.part = Part::Header;
-        for (name, value) in headers {
-            self.enter(&[&String::from_utf8_lossy(name)]);
-            self.any_bytes(value.unwrap_or_default());
+        for (name, value) in &line.headers {
+            self.enter(&[name]);
+            self.any_bytes(value.as_deref().unwrap_or_default());
             self.leave();
         }
-        Ok(())
     }
 
     fn any_bytes(&mut self, bytes: &[u8]) {
@@ -251,8 +224,12 @@ impl Rewriter for Scan<'_> {
     }
 
     fn number(&mut self, value: &str) -> String {
-        self.search(|search| search.text(value));
+        self.read_number(value);
         value.to_owned()
+    }
+
+    fn read_number(&mut self, value: &str) {
+        self.search(|search| search.text(value));
     }
 
     fn converted(&mut self, value: &str) {

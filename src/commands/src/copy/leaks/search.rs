@@ -1,27 +1,27 @@
 //! Finds masked values in one string or in binary data, in time that is linear in its length. Pure.
 
 use super::evidence::Clue;
-use super::kind::{Hint, Kind, WORD_BYTES_MIN, is_id};
+use super::kind::{Hint, Kind, WORD_BYTES_MIN, is_id, lowercase};
 use super::originals::{COMPARED_BYTES_MAX, Originals};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use std::ops::Range;
 
 const WORD: u8 = 1;
-const BASE64: u8 = 2;
+const NOT_BASE64: u8 = 2;
 const ESCAPE: u8 = 4;
-const NOT_ASCII: u8 = 8;
 
 /// Returns the classes of a byte. A table needs no branch, which random text would make the CPU mispredict.
 fn class(byte: u8) -> u8 {
     const CLASSES: [u8; 256] = {
-        let (mut classes, mut byte) = ([NOT_ASCII; 256], 0u8);
+        let (mut classes, mut byte) = ([NOT_BASE64; 256], 0u8);
         while byte.is_ascii() {
             classes[byte as usize] = match byte {
-                _ if byte.is_ascii_alphanumeric() => WORD | BASE64,
-                b'+' => BASE64 | ESCAPE,
-                b'/' | b'=' => BASE64,
-                b'\\' | b'%' | b'\'' => ESCAPE,
-                _ => 0,
+                _ if byte.is_ascii_alphanumeric() => WORD,
+                b'+' => ESCAPE,
+                b'/' | b'=' => 0,
+                b'\\' | b'%' | b'\'' => NOT_BASE64 | ESCAPE,
+                _ => NOT_BASE64,
             };
             byte += 1;
         }
@@ -38,9 +38,9 @@ pub(crate) struct Search<'a> {
 impl Search<'_> {
     /// Searches the entire value of a field.
     pub(crate) fn value(&mut self, text: &str) {
-        self.text(text);
+        let classes = self.classified_text(text);
         if self.originals.has_words && text.len() < 32 {
-            let lower = text.to_lowercase();
+            let lower = lowercase(text);
             if Kind::of(text, &lower, Hint::None) == Some(Kind::Word) && self.originals.is_sampled(lower.as_bytes()) {
                 (self.found)(Clue::AnyWord);
             }
@@ -48,7 +48,7 @@ impl Search<'_> {
         // JSON has no other form for bytes.
         if text.len() >= 12
             && text.len().is_multiple_of(4)
-            && text.bytes().all(|byte| class(byte) & BASE64 != 0)
+            && classes & NOT_BASE64 == 0
             && let Ok(bytes) = STANDARD.decode(text)
         {
             self.binary(&bytes);
@@ -65,21 +65,27 @@ impl Search<'_> {
     }
 
     pub(crate) fn text(&mut self, text: &str) {
+        self.classified_text(text);
+    }
+
+    /// Returns the classes of all bytes, unless the text is too short to search.
+    #[inline]
+    fn classified_text(&mut self, text: &str) -> u8 {
         if text.len() < WORD_BYTES_MIN {
-            return;
+            return 0;
         }
+        let classes = match text.is_ascii() {
+            true => self.between_boundaries(text.as_bytes()),
+            false => self.between_boundaries(text.to_lowercase().as_bytes()) | NOT_BASE64,
+        };
         // What looks like an escape may be none, as in `LIKE '%ada@example.com'`, so both readings are searched.
-        let classes = text.bytes().fold(0, |classes, byte| classes | class(byte));
-        match classes & NOT_ASCII {
-            0 => self.between_boundaries(text.as_bytes()),
-            _ => self.between_boundaries(text.to_lowercase().as_bytes()),
-        }
         if classes & ESCAPE != 0 {
             let plain = unescaped(text.as_bytes());
             if plain != text.as_bytes() {
                 self.between_boundaries(String::from_utf8_lossy(&plain).to_lowercase().as_bytes());
             }
         }
+        classes
     }
 
     pub(crate) fn binary(&mut self, bytes: &[u8]) {
@@ -91,8 +97,23 @@ impl Search<'_> {
             let hex = format!("{:032x}", u128::from_be_bytes(uuid));
             self.text(&[&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-"));
         }
-        let mut start = 0;
-        for chunk in bytes.utf8_chunks() {
+        // Random bytes have many short pieces of UTF-8. Passing over them needs no branch that the CPU would mispredict.
+        let (mut length, mut previous) = (0, 0);
+        for (at, byte) in bytes.iter().copied().enumerate() {
+            let next = bytes.get(at + 1).copied().unwrap_or(0);
+            let is_invalid = (byte >= 0xc0) & (next & 0xc0 != 0x80) | (byte & 0xc0 == 0x80) & (previous < 0x80);
+            if length * usize::from(is_invalid) >= WORD_BYTES_MIN {
+                self.utf8_in(bytes, at - length..at);
+            }
+            (length, previous) = ((length + 1) * usize::from(!is_invalid), byte);
+        }
+        self.utf8_in(bytes, bytes.len() - length..bytes.len());
+    }
+
+    #[inline(never)]
+    fn utf8_in(&mut self, bytes: &[u8], range: Range<usize>) {
+        let mut start = range.start;
+        for chunk in bytes[range].utf8_chunks() {
             let text = chunk.valid();
             self.text(text);
             for at in usize::from(start == 0)..text.len().saturating_sub(WORD_BYTES_MIN - 1) {
@@ -118,12 +139,16 @@ impl Search<'_> {
     }
 
     /// A match may not begin inside a word: `ann@example.com` is not in `joann@example.com`. Letters of `text` that are
-    /// not ASCII must be in lower case.
-    fn between_boundaries(&mut self, text: &[u8]) {
-        let mut follows_word = 0;
-        for (index, chunk) in text[..text.len().saturating_sub(WORD_BYTES_MIN - 1)].chunks(64).enumerate() {
-            let words = chunk.iter().rev().fold(0, |bits, byte| bits << 1 | u64::from(class(*byte) & WORD));
-            let mut starts = !(words & (words << 1 | follows_word)) & u64::MAX >> (64 - chunk.len());
+    /// not ASCII must be in lower case. Returns the classes of all bytes.
+    fn between_boundaries(&mut self, text: &[u8]) -> u8 {
+        let (mut follows_word, mut classes) = (0, 0);
+        for (index, chunk) in text.chunks(64).enumerate() {
+            let mut words = 0;
+            for class in chunk.iter().rev().map(|byte| class(*byte)) {
+                (words, classes) = (words << 1 | u64::from(class & WORD), classes | class);
+            }
+            let positions = (text.len() - 64 * index).saturating_sub(WORD_BYTES_MIN - 1).min(64) as u32;
+            let mut starts = !(words & (words << 1 | follows_word)) & !u64::MAX.unbounded_shl(positions);
             follows_word = words >> 63;
             while starts != 0 {
                 let start = 64 * index + starts.trailing_zeros() as usize;
@@ -133,6 +158,7 @@ impl Search<'_> {
                 }
             }
         }
+        classes
     }
 
     #[inline(never)]

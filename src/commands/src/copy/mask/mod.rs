@@ -62,6 +62,7 @@ mod tests;
 mod times;
 #[cfg(test)]
 mod typed_tests;
+mod values;
 mod visitor;
 
 use std::sync::Arc;
@@ -79,6 +80,7 @@ pub(crate) use self::names::{Census, Names};
 use self::pseudonyms::Pseudonyms;
 pub(crate) use self::report::{Report, Tally};
 use self::selection::{Field, equals_ignoring_case};
+pub(crate) use self::values::{Replaced, Replacements};
 use self::visitor::Visitor;
 
 /// A shorter secret could be guessed from one known value and its pseudonym.
@@ -126,24 +128,11 @@ pub(crate) struct Masked {
     pub value: Option<Vec<u8>>,
     /// The values of the headers, in their original order.
     pub headers: Vec<Option<Vec<u8>>>,
-    pub replaced: Vec<Replaced>,
 }
 
-impl Masked {
-    /// Returns what decides the partition in the original key and in the masked one. Kafka Streams ignores the window.
-    pub(crate) fn partition_keys<'a>(&'a self, original: Option<&'a [u8]>) -> [Option<&'a [u8]>; 2] {
-        [original, self.key.as_deref()].map(|key| key.map(|key| &key[..key.len() - self.window_bytes]))
-    }
-}
-
-/// A value that was masked, other than a boolean, an enum or a binary time. Numbers and UUIDs are given as text.
-#[derive(Debug, PartialEq)]
-pub(crate) struct Replaced {
-    pub mask: String,
-    /// The name of the innermost field. It is empty in a key or header without fields.
-    pub field: String,
-    pub original: Vec<u8>,
-    pub replacement: Vec<u8>,
+/// Returns what decides the partition in an original key and in the masked one. Kafka Streams ignores the window.
+pub(crate) fn partition_keys(keys: [Option<&[u8]>; 2], window_bytes: usize) -> [Option<&[u8]>; 2] {
+    keys.map(|key| key.map(|key| &key[..key.len() - window_bytes]))
 }
 
 /// Masks the records of one topic.
@@ -155,6 +144,9 @@ pub(crate) struct Masker {
     /// The masks that select a header.
     headers: Vec<String>,
     pub tally: Tally,
+    /// The values that the masks have selected in all records so far.
+    pub replaced: Replacements,
+    findings: Findings,
 }
 
 impl Masker {
@@ -171,7 +163,7 @@ impl Masker {
         Masker::with(options, self.pseudonyms.clone())
     }
 
-    /// Returns a masker with an empty tally, for some records of the same topic on another thread.
+    /// Returns a masker that has seen nothing, for some records of the same topic on another thread.
     pub(crate) fn fork(&self) -> Masker {
         Masker {
             pseudonyms: self.pseudonyms.clone(),
@@ -180,6 +172,8 @@ impl Masker {
             masks_key: self.masks_key,
             headers: self.headers.clone(),
             tally: Tally::default(),
+            replaced: Replacements::default(),
+            findings: Findings::default(),
         }
     }
 
@@ -199,7 +193,8 @@ impl Masker {
                 _ => fields.push(Field::parse(option).ok_or_else(|| MaskError::InvalidOption(option.to_owned()))?),
             }
         }
-        Ok(Masker { pseudonyms, names: Arc::default(), fields, masks_key, headers, tally })
+        let (names, replaced, findings) = Default::default();
+        Ok(Masker { pseudonyms, names, fields, masks_key, headers, tally, replaced, findings })
     }
 
     /// Whether a key may have fields to mask, and is not masked as a whole.
@@ -214,86 +209,83 @@ impl Masker {
         value: Option<Part<'_>>,
         headers: &[Header<'_>],
     ) -> Result<Masked, MaskError> {
-        let mut findings = Findings::default();
+        self.findings.reset();
         let value = match value {
             Some(part) if self.fields.is_empty() => Some(part.bytes.to_vec()),
-            _ => value.map(|part| self.part(part, Place::Value, None, &mut findings)).transpose()?,
+            _ => value.map(|part| self.part(part, Place::Value, None)).transpose()?,
         };
-        let key = key.map(|part| self.key(part, &mut findings)).transpose()?;
-        let headers = headers.iter().map(|(name, bytes)| self.header(name, *bytes, &mut findings));
-        let headers = headers.collect::<Result<_, _>>()?;
-        if let Some(place) = findings.revealing() {
+        let key = key.map(|part| self.key(part)).transpose()?;
+        let headers = headers.iter().map(|(name, bytes)| self.header(name, *bytes)).collect::<Result<_, _>>()?;
+        if let Some(place) = self.findings.revealing() {
             return Err(MaskError::Revealed(place.clone()));
         }
-        for mask in findings.matched {
+        for mask in self.findings.matched.drain(..) {
             *self.tally.matches.entry(mask).or_default() += 1;
         }
-        Ok(Masked { key, window_bytes: 0, value, headers, replaced: findings.replaced })
+        Ok(Masked { key, window_bytes: 0, value, headers })
     }
 
-    fn key(&mut self, part: Part<'_>, findings: &mut Findings) -> Result<Vec<u8>, MaskError> {
+    fn key(&mut self, part: Part<'_>) -> Result<Vec<u8>, MaskError> {
         let may_be_long = part.encoding.is_some_and(|encoding| may_be_long(part.bytes, encoding.prefix_bytes));
-        match self.part(part, Place::Key, self.masks_key.then_some(KEY), findings) {
+        let (originals, replaced) = (self.findings.originals.len(), self.replaced.len());
+        match self.part(part, Place::Key, self.masks_key.then_some(KEY)) {
             Err(MaskError::Unreadable { .. }) if may_be_long => {
+                // What the schema has read in a number is no value of the record.
+                self.findings.originals.truncate(originals);
+                self.replaced.truncate(replaced);
                 self.tally.numeric_keys += 1;
-                self.key(Part { encoding: None, ..part }, findings)
+                self.key(Part { encoding: None, ..part })
             }
             masked => masked.inspect(|key| self.tally.decoded_keys += u64::from(may_be_long && key != part.bytes)),
         }
     }
 
-    fn header(
-        &mut self,
-        name: &[u8],
-        bytes: Option<&[u8]>,
-        findings: &mut Findings,
-    ) -> Result<Option<Vec<u8>>, MaskError> {
+    fn header(&mut self, name: &[u8], bytes: Option<&[u8]>) -> Result<Option<Vec<u8>>, MaskError> {
         let name = String::from_utf8_lossy(name).into_owned();
-        let path = format!("{HEADER}{name}");
-        let mask = self.headers.contains(&path).then(|| path.clone());
-        for similar in self.headers.iter().filter(|it| mask.is_none() && equals_ignoring_case(it, &path)) {
-            self.tally.add_spelling(similar, path.clone());
+        let mask = self.headers.iter().find(|it| it[HEADER.len()..] == name).cloned();
+        for similar in
+            self.headers.iter().filter(|it| mask.is_none() && equals_ignoring_case(&it[HEADER.len()..], &name))
+        {
+            self.tally.add_spelling(similar, format!("{HEADER}{name}"));
         }
-        findings.matched.extend(mask.clone());
+        mask.iter().for_each(|mask| self.findings.add_match(mask));
         let part = bytes.map(|bytes| Part { bytes, encoding: None });
-        part.map(|part| self.part(part, Place::Header(name), mask.as_deref(), findings)).transpose()
+        part.map(|part| self.part(part, Place::Header(name), mask.as_deref())).transpose()
     }
 
     /// `whole` is the mask that selects the entire part, if there is one.
-    fn part(
-        &mut self,
-        part: Part<'_>,
-        place: Place,
-        whole: Option<&str>,
-        findings: &mut Findings,
-    ) -> Result<Vec<u8>, MaskError> {
+    fn part(&mut self, part: Part<'_>, place: Place, whole: Option<&str>) -> Result<Vec<u8>, MaskError> {
         let unreadable = |why| MaskError::Unreadable { place: place.clone(), why, has_schema: part.encoding.is_some() };
         let vocabulary = match part.encoding {
             Some(Encoding { schema: Schema::Json(schema), .. }) => Some(schema.vocabulary()),
             _ => None,
         };
         let naming = Naming { names: &self.names, masks: &self.fields, vocabulary };
-        let mut visitor = Visitor::new(&self.pseudonyms, naming, whole);
-        let masked = rewrite(part, &place, &mut visitor).map_err(unreadable)?;
+        let (first_original, first_replaced) = (self.findings.originals.len(), self.replaced.len());
+        let mut visitor =
+            Visitor::new(&self.pseudonyms, naming, whole, &mut self.findings.originals, &mut self.replaced);
+        let masked = rewrite(part, &place, &mut visitor).map_err(unreadable)?.unwrap_or_else(|| part.bytes.to_vec());
+        let Visitor { selection, has_fields, has_typed_time, narrowed, has_masked_names, .. } = visitor;
         if json_schema_violation(part, &masked).is_some() {
-            let options = visitor.selection.matched.into_iter().map(str::to_owned).collect();
+            let mut options = Vec::from_iter(selection.matched.into_iter().map(str::to_owned));
+            options.sort_unstable();
             return Err(MaskError::BreaksSchema { place, options });
         }
-        self.tally.has_time_keys |= place == Place::Key && visitor.has_replaced_time();
+        let is_time = |it: Replaced<'_>| str::from_utf8(it.original).is_ok_and(|it| times::masked(it, |_| 0).is_some());
+        self.tally.has_time_keys |=
+            place == Place::Key && (has_typed_time || self.replaced.after(first_replaced).any(is_time));
         if place != Place::Value && whole.is_none() {
             // A trial run yields the values in the form in which they are compared, whatever their encoding.
-            let mut trial = Visitor::recording();
-            rewrite(part, &place, &mut trial).map_err(unreadable)?;
-            findings.add_clear(place, trial.originals, &visitor.originals, visitor.has_fields);
+            self.findings.trial.truncate(0);
+            rewrite(part, &place, &mut Visitor::recording(&mut self.findings.trial)).map_err(unreadable)?;
+            self.findings.add_clear(place, first_original, has_fields);
         }
-        findings.originals.extend(visitor.originals);
-        findings.replaced.extend(visitor.replaced);
-        findings.matched.extend(visitor.selection.matched.into_iter().map(str::to_owned));
-        for (mask, path) in visitor.selection.spellings {
+        selection.matched.iter().for_each(|mask| self.findings.add_match(mask));
+        for (mask, path) in selection.spellings {
             self.tally.add_spelling(mask, path);
         }
-        self.tally.narrowed += visitor.narrowed;
-        self.tally.has_masked_names |= visitor.has_masked_names;
+        self.tally.narrowed += narrowed;
+        self.tally.has_masked_names |= has_masked_names;
         Ok(masked)
     }
 }
@@ -303,20 +295,21 @@ pub(crate) fn may_be_long(key: &[u8], prefix_bytes: usize) -> bool {
     key.len() == 8 && prefix_bytes > 0
 }
 
-fn rewrite(part: Part<'_>, place: &Place, visitor: &mut Visitor<'_>) -> Result<Vec<u8>, Unreadable> {
-    let Some(encoding) = part.encoding else {
-        if *place == Place::Value && !part.bytes.is_empty() {
-            return json::rewrite_connect(part.bytes, visitor);
+/// `None` means that the bytes stay.
+fn rewrite(part: Part<'_>, place: &Place, visitor: &mut Visitor<'_, '_>) -> Result<Option<Vec<u8>>, Unreadable> {
+    match part.encoding {
+        Some(encoding) => rewrite_encoded(part.bytes, encoding, visitor).map(Some),
+        None if *place == Place::Value && !part.bytes.is_empty() => {
+            json::rewrite_connect(part.bytes, visitor).map(Some)
         }
-        return Ok(visitor.bytes(part.bytes)?.unwrap_or_else(|| part.bytes.to_vec()));
-    };
-    rewrite_encoded(part.bytes, encoding, visitor)
+        None => visitor.bytes(part.bytes),
+    }
 }
 
 pub(crate) fn rewrite_encoded(
     bytes: &[u8],
     encoding: Encoding<'_>,
-    visitor: &mut dyn Rewriter,
+    visitor: &mut impl Rewriter,
 ) -> Result<Vec<u8>, Unreadable> {
     let Encoding { schema, prefix_bytes, header_indexes } = encoding;
     let (prefix, payload) = bytes.split_at_checked(prefix_bytes).ok_or(Unreadable::Malformed)?;
@@ -325,7 +318,7 @@ pub(crate) fn rewrite_encoded(
         Schema::Protobuf(schema) => schema.rewrite(header_indexes, payload, visitor)?,
         Schema::Json(_) => json::rewrite_connect(payload, visitor)?,
     };
-    Ok(if prefix.is_empty() { payload } else { [prefix, &payload].concat() })
+    Ok(if prefix.is_empty() || visitor.only_reads() { payload } else { [prefix, &payload].concat() })
 }
 
 /// Serializers do not validate by default, so a record that was already invalid does not count. The result quotes only

@@ -143,7 +143,12 @@ impl Order<'_> {
         if let Some(known) = entry.and_then(|it| it.load(Ordering::Relaxed).checked_sub(1)) {
             return known.into();
         }
-        let shift = (self.hash.of)(&[b"round", &[round], &self.size.to_be_bytes(), &half.to_be_bytes()]) % self.side;
+        // One part is hashed faster than four.
+        let mut input = [round; 38];
+        input[..5].copy_from_slice(b"round");
+        input[6..22].copy_from_slice(&self.size.to_be_bytes());
+        input[22..].copy_from_slice(&half.to_be_bytes());
+        let shift = (self.hash.of)(&[&input]) % self.side;
         if let Some(entry) = entry {
             entry.store(shift as u16 + 1, Ordering::Relaxed);
         }

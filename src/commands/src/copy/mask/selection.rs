@@ -1,6 +1,9 @@
 //! Matches the paths of `--mask` against the current position in a record.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
+
+use smallvec::SmallVec;
 
 /// A field's name is copied for each of its masked values, so a longer one is left out.
 const NAME_BYTES_MAX: usize = 64;
@@ -10,108 +13,150 @@ pub(super) struct Field {
     pub option: String,
     /// The names that a selected path ends with. There is at least one.
     names: Vec<String>,
+    is_ascii: bool,
 }
 
 impl Field {
     pub(super) fn parse(option: &str) -> Option<Field> {
         let names = option.split('.').map(|name| (!name.is_empty()).then(|| name.to_owned())).collect::<Option<_>>()?;
-        Some(Field { option: option.to_owned(), names })
+        Some(Field { option: option.to_owned(), names, is_ascii: option.is_ascii() })
     }
 
     pub(super) fn spells(&self, name: &str) -> bool {
         self.option == name || self.names.iter().any(|it| it == name)
     }
+
+    /// Whether `name`, or a part of it between dots, may be the first name of the path in some letter case.
+    #[inline]
+    fn may_begin_in(&self, name: &str) -> bool {
+        let first = &self.names[0];
+        !self.is_ascii
+            || (name.len() > first.len() && name.as_bytes().contains(&b'.'))
+            || first.eq_ignore_ascii_case(name)
+    }
 }
 
-#[derive(Default)]
+/// A level of the current path that is selected, or that continues the path of a mask.
 struct Level<'a> {
+    depth: usize,
     /// The innermost mask that selects this level.
     mask: Option<&'a str>,
     /// The name of the level, if it is selected.
-    name: String,
-    /// The fields that match in part if case is ignored: the position of each, how many of its names have matched, and
-    /// how the record spells those.
-    partial: Vec<(usize, usize, String)>,
+    name: Cow<'a, str>,
+    partial: Vec<Partial>,
 }
+
+/// A field that matches in part if case is ignored: its position, how many of its names have matched, and how the record
+/// spells those if that differs from the option.
+type Partial = (usize, usize, Option<String>);
 
 pub(super) struct Selection<'a> {
     fields: &'a [Field],
-    current: Level<'a>,
-    outer: Vec<Level<'a>>,
-    /// The masks that have matched.
-    pub matched: BTreeSet<&'a str>,
+    whole: Option<&'a str>,
+    depth: usize,
+    /// Most levels have nothing to do with any mask, and are only counted in `depth`.
+    levels: SmallVec<Level<'a>, 1>,
+    /// The masks that have matched, each once.
+    pub matched: SmallVec<&'a str, 2>,
     /// Masks, each with a path that is not selected and differs from it only in case.
     pub spellings: BTreeSet<(&'a str, String)>,
 }
 
 impl<'a> Selection<'a> {
     /// `whole` is the mask that selects everything, if there is one.
+    #[inline]
     pub(super) fn new(fields: &'a [Field], whole: Option<&'a str>) -> Selection<'a> {
-        let current = Level { mask: whole, ..Level::default() };
-        Selection {
-            fields,
-            current,
-            outer: Vec::new(),
-            matched: BTreeSet::from_iter(whole),
-            spellings: BTreeSet::new(),
+        let (levels, mut matched) = (SmallVec::new(), SmallVec::new());
+        if let Some(whole) = whole {
+            matched.push(whole);
         }
+        Selection { fields, whole, depth: 0, levels, matched, spellings: BTreeSet::new() }
     }
 
     /// Returns the mask that selects the current position, and the name of the innermost field.
+    #[inline]
     pub(crate) fn selected(&self) -> Option<(&'a str, &str)> {
-        Some((self.current.mask?, &self.current.name))
+        match self.levels.last() {
+            Some(level) => Some((level.mask?, &level.name)),
+            None => Some((self.whole?, "")),
+        }
     }
 
     /// Descends into a field that is known by each of `names`.
+    #[inline]
     pub(super) fn enter(&mut self, names: &[&str]) {
-        let mut level = Level { mask: self.current.mask, ..Level::default() };
-        let mut spellings = Vec::new();
-        // Most names neither begin a path nor continue one.
-        let begins = |name: &str| self.fields.iter().any(|field| equals_ignoring_case(&field.names[0], name));
-        let may_match = !self.current.partial.is_empty()
-            || names.iter().any(|name| name.bytes().any(|byte| byte == b'.') || begins(name));
-        for name in if may_match { names } else { &[] } {
-            let mut partial = self.current.partial.clone();
-            for step in name.split('.') {
-                let fresh = (0..self.fields.len()).map(|index| (index, 0, String::new()));
+        let begins = |name: &&str| self.fields.iter().any(|field| field.may_begin_in(name));
+        let continues = self.levels.last().map_or(self.whole.is_some(), |it| it.depth == self.depth);
+        if continues || names.iter().any(begins) {
+            self.add_level(names);
+        }
+        self.depth += 1;
+    }
+
+    fn add_level(&mut self, names: &[&str]) {
+        let (fields, mut mask) = (self.fields, self.selected().map(|(mask, _)| mask));
+        let outer = self.levels.last().filter(|it| it.depth == self.depth).map_or(&[][..], |it| &it.partial);
+        let (mut continued, mut spellings) = (Vec::new(), Vec::new());
+        for name in names {
+            let mut partial = outer.to_vec();
+            for step in name.as_bytes().split(|byte| *byte == b'.') {
+                let fresh = (0..fields.len()).map(|index| (index, 0, None));
                 for (index, count, path) in std::mem::take(&mut partial).into_iter().chain(fresh) {
-                    let field = &self.fields[index];
-                    if !equals_ignoring_case(&field.names[count], step) {
-                        continue;
-                    }
-                    let path = path + step;
-                    if count + 1 < field.names.len() {
-                        partial.push((index, count + 1, path + "."));
-                    } else if path == field.option {
-                        level.mask = Some(&field.option);
-                        self.matched.insert(&field.option);
+                    let Field { option, names, .. } = &fields[index];
+                    let path = match path {
+                        None if names[count].as_bytes() == step => None,
+                        _ => match str::from_utf8(step) {
+                            Ok(step) if equals_ignoring_case(&names[count], step) => {
+                                let start = path.unwrap_or_else(|| names[..count].join("."));
+                                Some(if count == 0 { step.to_owned() } else { format!("{start}.{step}") })
+                            }
+                            _ => continue,
+                        },
+                    };
+                    if count + 1 < names.len() {
+                        partial.push((index, count + 1, path));
+                    } else if let Some(path) = path {
+                        spellings.push((option.as_str(), path));
                     } else {
-                        spellings.push((field.option.as_str(), path));
+                        mask = Some(option);
+                        if !self.matched.contains(&option.as_str()) {
+                            self.matched.push(option);
+                        }
                     }
                 }
             }
-            level.partial.extend(partial);
+            continued.extend(partial);
         }
-        match level.mask {
-            Some(_) => level.name.extend(names.last().copied().filter(|name| name.len() <= NAME_BYTES_MAX)),
-            None if may_match => self.spellings.extend(spellings),
-            None => {}
+        continued.sort_unstable();
+        continued.dedup();
+        let name = match mask.zip(names.last()) {
+            Some((mask, name)) if mask == *name && name.len() <= NAME_BYTES_MAX => mask.into(),
+            Some((_, name)) if name.len() <= NAME_BYTES_MAX => Cow::Owned((*name).to_owned()),
+            _ => "".into(),
+        };
+        if mask.is_none() {
+            self.spellings.extend(spellings);
         }
-        if may_match {
-            level.partial.sort_unstable();
-            level.partial.dedup();
+        if mask.is_some() || !continued.is_empty() {
+            self.levels.push(Level { depth: self.depth + 1, mask, name, partial: continued });
         }
-        self.outer.push(std::mem::replace(&mut self.current, level));
     }
 
+    #[inline]
     pub(crate) fn leave(&mut self) {
-        self.current = self.outer.pop().unwrap_or_default();
+        if self.levels.last().is_some_and(|it| it.depth == self.depth) {
+            self.levels.pop();
+        }
+        self.depth = self.depth.saturating_sub(1);
     }
 
     /// Whether `text` has a piece of JSON with the last name of a field, such as a record quoted in an error message.
+    #[inline]
     pub(crate) fn is_named_in(&self, text: &[u8]) -> bool {
-        let Some(start) = text.iter().position(|byte| *byte == b'{') else { return false };
-        let text = String::from_utf8_lossy(&text[start..]);
+        memchr::memchr(b'{', text).is_some_and(|start| self.is_named_in_json(&String::from_utf8_lossy(&text[start..])))
+    }
+
+    fn is_named_in_json(&self, text: &str) -> bool {
         self.fields.iter().filter_map(|field| field.names.last()).any(|name| {
             text.match_indices(name.as_str()).any(|(at, _)| {
                 let after = || text[at + name.len()..].trim_start_matches('\\').strip_prefix('"');

@@ -273,11 +273,12 @@ fn mistaken_options_are_errors() {
 fn records_are_counted_once_for_each_mask() {
     let mut masker = masker(&["email", "email", "emial", "@key", "@header.to"]);
     masker.record(None, plain(br#"{"email":null}"#), &[(b"to", None)]).unwrap();
-    let masked = masker.record(plain(br#"{"id":0}"#), plain(br#"[{"email":{"a":"X"}},{"email":""}]"#), &[]).unwrap();
+    masker.record(plain(br#"{"id":0}"#), plain(br#"[{"email":{"a":"X"}},{"email":""}]"#), &[]).unwrap();
     let counts = Vec::from_iter(masker.tally.matches.iter().map(|(mask, count)| (mask.as_str(), *count)));
     assert_eq!(counts, [("@header.to", 1), ("@key", 1), ("email", 2), ("emial", 0)]);
-    let (original, replacement) = ("X".into(), pseudonym("X").into());
-    assert_eq!(masked.replaced, [Replaced { mask: "email".into(), field: "a".into(), original, replacement }]);
+    let replacement = &pseudonym("X").into_bytes();
+    let expected = Replaced { mask: "email", field: "a", original: b"X", replacement };
+    assert_eq!(Vec::from_iter(masker.replaced.iter()), [expected]);
 }
 
 #[test]

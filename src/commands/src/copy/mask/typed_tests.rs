@@ -108,14 +108,18 @@ fn a_key_may_not_repeat_a_typed_value() {
 fn a_long_name_or_symbol_is_not_repeated_for_each_value() {
     let long = "n".repeat(1000);
     let record = json!({"a": {&long: ["X"]}}).to_string();
-    assert_eq!(masker(&["a"]).record(None, plain(record.as_bytes()), &[]).unwrap().replaced[1].field, "");
+    let mut masker = masker(&["a"]);
+    masker.record(None, plain(record.as_bytes()), &[]).unwrap();
+    assert_eq!(masker.replaced.iter().nth(1).unwrap().field, "");
     let schema = json!({"type": "string", "name": "io.debezium.data.Enum", "parameters": {"allowed": long}});
     assert_eq!(payload(&schema, r#""X""#), json!(pseudonym("X")).to_string());
 }
 
 #[test]
 fn the_public_rewrite_treats_an_envelope_as_any_other_json() {
-    let mut visitor = super::Visitor::recording();
+    let mut originals = super::values::Values::default();
+    let mut visitor = super::Visitor::recording(&mut originals);
     ottla_schema::json::rewrite(br#"{"schema":{"type":"int8"},"payload":null}"#, &mut visitor).unwrap();
-    assert_eq!(visitor.originals, [b"int8"]);
+    drop(visitor);
+    assert_eq!(Vec::from_iter(originals.iter()), [b"int8"]);
 }

@@ -9,57 +9,54 @@ use ottla_schema::rewrite::{Rewriter, Unreadable};
 use super::names::{Naming, is_data};
 use super::pseudonyms::{self, Pseudonyms};
 use super::selection::Selection;
-use super::{Replaced, times};
+use super::values::{Replacements, Values};
 
 /// The most levels of JSON inside strings. Each may nest 100 deep, so this bounds the stack.
 pub(super) const EMBEDDED_MAX: usize = 4;
 
-pub(super) struct Visitor<'a> {
+pub(super) struct Visitor<'a, 'b> {
     /// `None` if values are only recorded.
-    pseudonyms: Option<&'a Pseudonyms>,
-    naming: Option<Naming<'a>>,
+    masks: Option<(&'a Pseudonyms, Naming<'a>, &'b mut Replacements)>,
     pub has_masked_names: bool,
     embedded: usize,
     pub selection: Selection<'a>,
     pub has_fields: bool,
     /// The selected values. Numbers, UUIDs and times are also there as text.
-    pub originals: Vec<Vec<u8>>,
-    pub replaced: Vec<Replaced>,
+    originals: &'b mut Values,
     /// The number of integers whose usual pseudonym does not fit their type.
     pub narrowed: u64,
     /// Whether a value that its schema declares as a time was replaced.
-    has_typed_time: bool,
+    pub has_typed_time: bool,
 }
 
-impl<'a> Visitor<'a> {
-    pub(super) fn new(pseudonyms: &'a Pseudonyms, naming: Naming<'a>, whole: Option<&'a str>) -> Visitor<'a> {
-        Visitor { naming: Some(naming), ..Visitor::with(Some(pseudonyms), Selection::new(naming.masks, whole)) }
+impl<'a, 'b> Visitor<'a, 'b> {
+    pub(super) fn new(
+        pseudonyms: &'a Pseudonyms,
+        naming: Naming<'a>,
+        whole: Option<&'a str>,
+        originals: &'b mut Values,
+        replaced: &'b mut Replacements,
+    ) -> Self {
+        let selection = Selection::new(naming.masks, whole);
+        Visitor { masks: Some((pseudonyms, naming, replaced)), selection, ..Visitor::recording(originals) }
     }
 
     /// Returns a visitor that collects all values in `originals`, without the cost of hashing them.
-    pub(crate) fn recording() -> Visitor<'a> {
-        Visitor::with(None, Selection::new(&[], Some("")))
-    }
-
-    fn with(pseudonyms: Option<&'a Pseudonyms>, selection: Selection<'a>) -> Visitor<'a> {
-        let (originals, replaced) = Default::default();
+    pub(super) fn recording(originals: &'b mut Values) -> Self {
         Visitor {
-            pseudonyms,
-            naming: None,
+            masks: None,
             has_masked_names: false,
             embedded: 0,
-            selection,
+            selection: Selection::new(&[], Some("")),
             has_fields: false,
             originals,
-            replaced,
             narrowed: 0,
             has_typed_time: false,
         }
     }
 
-    pub(crate) fn has_replaced_time(&self) -> bool {
-        let is_time = |text: &str| times::masked(text, |_| 0).is_some();
-        self.has_typed_time || self.replaced.iter().any(|it| str::from_utf8(&it.original).is_ok_and(is_time))
+    fn pseudonyms(&self) -> Option<&'a Pseudonyms> {
+        self.masks.as_ref().map(|(pseudonyms, ..)| *pseudonyms)
     }
 
     /// Returns the masked JSON, or `None` if `bytes` are not a JSON object, array or string.
@@ -84,27 +81,26 @@ impl<'a> Visitor<'a> {
     /// Returns `None` if values are only recorded.
     fn text(&mut self, value: &[u8]) -> Option<String> {
         self.remember(value);
-        let new = self.pseudonyms?.text(value);
+        let new = self.pseudonyms()?.text(value);
         self.report(value, new.as_bytes());
         Some(new)
     }
 
     fn report(&mut self, original: &[u8], replacement: &[u8]) {
-        if let Some((mask, field)) = self.selection.selected().filter(|_| original != replacement) {
-            let (original, replacement) = (original.to_vec(), replacement.to_vec());
-            self.replaced.push(Replaced { mask: mask.to_owned(), field: field.to_owned(), original, replacement });
+        if let Some((.., replaced)) = &mut self.masks {
+            replaced.add(self.selection.selected(), original, replacement);
         }
     }
 
     fn remember(&mut self, value: &[u8]) {
         // Empty values and zeros are not masked, so a key or header cannot reveal them.
         if value != b"0" && value.iter().any(|byte| *byte != 0) {
-            self.originals.push(value.to_vec());
+            self.originals.push(value);
         }
     }
 }
 
-impl Rewriter for Visitor<'_> {
+impl Rewriter for Visitor<'_, '_> {
     fn enter(&mut self, names: &[&str]) {
         self.has_fields = true;
         self.selection.enter(names);
@@ -114,12 +110,18 @@ impl Rewriter for Visitor<'_> {
         self.selection.leave();
     }
 
+    fn only_reads(&self) -> bool {
+        self.masks.is_none()
+    }
+
     fn is_selected(&self) -> bool {
         self.selection.selected().is_some()
     }
 
     fn name(&mut self, name: &str) -> Option<String> {
-        if !self.is_selected() || self.naming.map_or_else(|| !is_data(name), |it| it.lets_stay(name)) {
+        if !self.is_selected()
+            || self.masks.as_ref().map_or_else(|| !is_data(name), |(_, naming, _)| naming.lets_stay(name))
+        {
             return None;
         }
         self.has_masked_names = true;
@@ -129,7 +131,7 @@ impl Rewriter for Visitor<'_> {
     fn string(&mut self, value: &[u8]) -> Result<Option<Vec<u8>>, Unreadable> {
         let json = self.embedded_json(value)?;
         if json.is_some() || !self.is_selected() {
-            return Ok(json.filter(|json| json != value));
+            return Ok(json.filter(|json| !self.only_reads() && json != value));
         }
         Ok(self.text(value).map(String::into_bytes))
     }
@@ -146,7 +148,7 @@ impl Rewriter for Visitor<'_> {
         if let Some(text) = pseudonyms::binary_as_text(value) {
             self.remember(text.as_bytes());
         }
-        let new = self.pseudonyms.map_or_else(|| value.to_vec(), |pseudonyms| pseudonyms.binary(value));
+        let new = self.pseudonyms().map_or_else(|| value.to_vec(), |pseudonyms| pseudonyms.binary(value));
         match [value, &new].map(pseudonyms::binary_as_text) {
             [Some(original), Some(replacement)] => self.report(original.as_bytes(), replacement.as_bytes()),
             _ => self.report(value, &new),
@@ -161,7 +163,7 @@ impl Rewriter for Visitor<'_> {
     fn integer(&mut self, value: i64, range: RangeInclusive<i64>) -> i64 {
         let text = value.to_string();
         self.remember(text.as_bytes());
-        let Some(pseudonyms) = self.pseudonyms else { return value };
+        let Some(pseudonyms) = self.pseudonyms() else { return value };
         let usual = pseudonyms.integer(value.into()) as i64;
         let new = pseudonyms.narrowed(usual, &range);
         self.narrowed += u64::from(new != usual);
@@ -181,6 +183,6 @@ impl Rewriter for Visitor<'_> {
             let text = if time.time() == NaiveTime::MIN { time.date().to_string() } else { format!("{time:?}") };
             self.remember(text.as_bytes());
         }
-        self.pseudonyms.map_or(0, |pseudonyms| pseudonyms.time(nanos))
+        self.pseudonyms().map_or(0, |pseudonyms| pseudonyms.time(nanos))
     }
 }

@@ -1,5 +1,6 @@
 mod shop;
 
+use super::super::mask::Replaced;
 use super::*;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -11,7 +12,7 @@ use serde_json::{Value, json};
 const EMAIL: &str = "ada.king@mail.test";
 
 fn add(originals: &mut Originals, field: &str, original: &str, replacement: &str) {
-    originals.add(Masked { mask: field, field, original: original.as_bytes(), replacement: replacement.as_bytes() });
+    originals.add(Replaced { mask: field, field, original: original.as_bytes(), replacement: replacement.as_bytes() });
 }
 
 fn masked(field: &str, values: &[&str]) -> Originals {
@@ -29,7 +30,13 @@ fn scanned(originals: &Originals, records: impl IntoIterator<Item = Value>) -> V
     let schema = r#"{"type":"record","name":"R","fields":[{"name":"to","type":"string"}]}"#;
     let schema = Schema::Avro(Box::new(avro::Schema::parse(schema, &[]).unwrap()));
     schemas.insert((Side::Value, SchemaId::Number(7)), Some(schema));
-    for block in Vec::from_iter(records.into_iter().map(|record| format!("{record}\n"))).chunks(7) {
+    let line = |mut record: Value| {
+        if record.get("value").or(record.get("value_base64")).is_none() {
+            record["value"] = Value::Null;
+        }
+        format!("{record}\n")
+    };
+    for block in Vec::from_iter(records.into_iter().map(line)).chunks(7) {
         evidence.add(scan::lines(originals, &schemas, block.concat().as_bytes()).unwrap());
     }
     evidence.findings(originals)
@@ -82,6 +89,20 @@ fn a_value_is_found_in_binary_data() {
         0x0123_4567_89ab_cdef_u64.to_be_bytes().repeat(2),
     ] {
         assert_eq!(scanned(&originals, [json!({"key_base64": STANDARD.encode(&bytes)})]).len(), 1, "{bytes:?}");
+    }
+}
+
+#[test]
+fn a_value_is_found_at_every_position_between_any_bytes() {
+    for value in [EMAIL, "Иван Петров", "𠮷田 太郎 1"] {
+        let originals = masked("f", &[value]);
+        let finds = |bytes: &[u8]| is_certain(&originals, |search| search.binary(bytes));
+        for (before, after) in (0x80..=0xff).flat_map(|before| [0x80, 0xc3, 0xe0, 0xff].map(|after| (before, after))) {
+            assert!(finds(&[&[b' ', before], value.as_bytes(), &[after]].concat()), "{value} {before} {after}");
+        }
+        for spaces in 0..140 {
+            assert!(finds(format!("{}{value}", " ".repeat(spaces)).as_bytes()), "{value} after {spaces} spaces");
+        }
     }
 }
 

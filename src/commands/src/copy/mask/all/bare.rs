@@ -3,17 +3,21 @@
 use ottla_record::schema_id::Side;
 use ottla_schema::rewrite::Rewriter;
 
+use super::super::values::Values;
 use super::super::visitor::Visitor as Recorder;
 use super::super::{Part, may_be_long, rewrite_encoded};
 
 /// Whether `value` has no fields, also not in JSON inside its strings.
 pub(super) fn is_bare(value: Part<'_>, headers: &[(&[u8], Option<&[u8]>)]) -> bool {
-    let mut trial = Recorder::recording();
+    let mut values = Values::default();
+    let mut trial = Recorder::recording(&mut values);
     let is_read = match value.encoding {
         Some(encoding) => rewrite_encoded(value.bytes, encoding, &mut trial).is_ok(),
         None => !names_schema(value.bytes, headers) && trial.bytes(value.bytes).is_ok(),
     };
-    is_read && !value.bytes.is_empty() && !trial.has_fields && !trial.originals.iter().any(|it| may_have_object(it))
+    let has_fields = trial.has_fields;
+    drop(trial);
+    is_read && !value.bytes.is_empty() && !has_fields && !values.iter().any(may_have_object)
 }
 
 /// Such a value is most likely a record, unless it can be from `LongSerializer`.

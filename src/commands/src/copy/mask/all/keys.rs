@@ -6,6 +6,7 @@
 
 use std::collections::HashMap;
 
+use foldhash::fast::RandomState;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// These take 13 MiB. Later keys are only compared with them.
@@ -13,7 +14,7 @@ const KEYS_MAX: usize = 900_000;
 
 /// Maps the hash of a topic and a masked key to that of the original. As bytes, they need no padding.
 #[derive(Default)]
-pub(super) struct Keys(HashMap<[u8; 8], [u8; 4]>);
+pub(super) struct Keys(HashMap<[u8; 8], [u8; 4], RandomState>);
 
 #[derive(PartialEq)]
 pub(super) enum Claim {

@@ -33,7 +33,7 @@ use super::error::Place;
 use super::names::Naming;
 use super::selection::Selection;
 use super::{
-    Encoding, HEADER, KEY, MaskError, Masked, Masker, Part, Replaced, Schema, json_schema_violation, may_be_long,
+    Encoding, HEADER, KEY, MaskError, Masked, Masker, Part, Schema, json_schema_violation, may_be_long, partition_keys,
     pseudonyms, rewrite_encoded,
 };
 
@@ -47,12 +47,8 @@ pub(crate) struct MaskAll {
     recent: Recent,
 }
 
-/// What the masks of `--mask` have selected in one record.
-#[derive(Default)]
-struct Named {
-    matched: BTreeSet<String>,
-    replaced: Vec<Replaced>,
-}
+/// The masks of `--mask` that have matched in one record.
+type Named = BTreeSet<String>;
 
 /// A part of a record, as options name it.
 #[derive(Clone, Copy, PartialEq)]
@@ -79,7 +75,7 @@ impl MaskAll {
         self.keeps.unmatched()
     }
 
-    /// Like [`Masker::record`]. The masks of `masker` win over `--keep`, and only their values are in `replaced`.
+    /// Like [`Masker::record`]. The masks of `masker` win over `--keep`, and only their values are added to its `replaced`.
     /// Precondition: the maskers of all calls have the same secret.
     pub(crate) fn record(
         &mut self,
@@ -124,38 +120,40 @@ impl MaskAll {
             bytes.map(|_| masked)
         };
         let headers = headers.iter().enumerate().map(header).collect();
-        for mask in named.matched {
+        for mask in named {
             *masker.tally.matches.entry(mask).or_default() += 1;
         }
         let window_bytes = key.zip(inner_key).map_or(0, |(key, inner)| key.bytes.len() - inner.bytes.len());
-        Ok(Masked { key: new_key, window_bytes, value, headers, replaced: named.replaced })
+        Ok(Masked { key: new_key, window_bytes, value, headers })
     }
 
-    /// Salts the times in the key of `masked` until no other key of the topic has the result. `key` is the original.
+    /// If another key of the topic has got `masked`, returns a replacement with salted times. `key` is the original.
     /// Windows are not compared, so a key gets the same result in all of them.
     pub(crate) fn separate_key(
         &mut self,
         topic: &str,
         masker: &mut Masker,
         key: Part<'_>,
-        masked: &mut Masked,
-    ) -> Result<(), MaskError> {
-        let claim = |all: &mut MaskAll, masked: &Masked| {
-            let [original, new] = masked.partition_keys(Some(key.bytes)).map(Option::unwrap_or_default);
+        masked: Option<&[u8]>,
+        window_bytes: usize,
+    ) -> Result<Option<Vec<u8>>, MaskError> {
+        let claim = |all: &mut MaskAll, masked: Option<&[u8]>| {
+            let [original, new] =
+                partition_keys([Some(key.bytes), masked], window_bytes).map(Option::unwrap_or_default);
             all.keys.claim(topic, original, new)
         };
         if claim(self, masked) != Claim::Taken {
-            return Ok(());
+            return Ok(None);
         }
         // The first attempt has counted the key, so this tally is dropped.
         let mut salter = masker.fork();
         for salt in 1..=SALTS_MAX {
             salter.pseudonyms.salt = salt;
-            masked.key = self.record(&mut salter, [Some(key), None], &[])?.key;
-            let claim = claim(self, masked);
+            let salted = self.record(&mut salter, [Some(key), None], &[])?.key;
+            let claim = claim(self, salted.as_deref());
             masker.tally.salted_keys += u64::from(claim == Claim::New);
             if claim != Claim::Taken {
-                return Ok(());
+                return Ok(salted);
             }
         }
         Err(MaskError::KeysMerge)
@@ -242,12 +240,17 @@ impl MaskAll {
         self.keeps.start(root);
         let masks = (whole.is_some() || !masker.fields.is_empty()).then(|| Selection::new(&masker.fields, whole));
         let naming = Naming { names: &masker.names, masks: &masker.fields, vocabulary: None };
-        let mut visitor =
-            Visitor::new(&masker.pseudonyms, naming, &mut self.recent, &mut self.keeps, masks, &mut masker.tally);
+        let mut visitor = Visitor::new(
+            &masker.pseudonyms,
+            naming,
+            &mut self.recent,
+            &mut self.keeps,
+            masks,
+            &mut masker.tally,
+            &mut masker.replaced,
+        );
         let result = walk(&mut visitor);
-        let (matched, replaced) = visitor.finish();
-        named.matched.extend(matched.into_iter().map(str::to_owned));
-        named.replaced.extend(replaced);
+        named.extend(visitor.finish().map(str::to_owned));
         result
     }
 }

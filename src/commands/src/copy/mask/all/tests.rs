@@ -18,7 +18,11 @@ impl Topic {
 
     pub(super) fn record(&mut self, parts: [Option<Part<'_>>; 2], headers: &[Header<'_>]) -> Result<Masked, MaskError> {
         let mut masked = self.all.record(&mut self.masker, parts, headers)?;
-        parts[0].map_or(Ok(()), |key| self.all.separate_key("t", &mut self.masker, key, &mut masked))?;
+        if let Some(key) = parts[0] {
+            let salted =
+                self.all.separate_key("t", &mut self.masker, key, masked.key.as_deref(), masked.window_bytes)?;
+            masked.key = salted.or(masked.key);
+        }
         Ok(masked)
     }
 
@@ -95,8 +99,9 @@ fn a_mask_wins_inside_a_kept_field_and_only_its_values_are_searched_for() {
     assert_eq!(topic.kept(), "user.city");
     let broken = r#"sent {"email":"a@b.test""#;
     assert_eq!(topic.text(&json!({"user": broken}).to_string()), json!({"user": pseudonym(broken)}).to_string());
-    let masked = topic.record([plain(b"key"), plain(br#"{"email":"a","b":"c"}"#)], &[]).unwrap();
-    assert_eq!(Vec::from_iter(masked.replaced.iter().map(|it| &it.original[..])), [b"a"]);
+    topic.masker.replaced.truncate(0);
+    topic.record([plain(b"key"), plain(br#"{"email":"a","b":"c"}"#)], &[]).unwrap();
+    assert_eq!(Vec::from_iter(topic.masker.replaced.iter().map(|it| it.original)), [b"a"]);
     assert_eq!(topic.masker.tally.matches["email"], 2);
 }
 
@@ -341,7 +346,8 @@ fn a_windowed_key_is_partitioned_without_its_window() {
     for window in [Vec::new(), start.to_vec(), [&start[..], &[0; 4]].concat(), start.repeat(2)] {
         let key = [&b"Annabel"[..], &window].concat();
         let masked = Topic::new(&[], &[]).record([plain(&key), None], &[]).unwrap();
-        assert_eq!(masked.partition_keys(Some(&key)), [Some(&b"Annabel"[..]), Some(new.as_bytes())]);
+        let keys = partition_keys([Some(&key), masked.key.as_deref()], masked.window_bytes);
+        assert_eq!(keys, [Some(&b"Annabel"[..]), Some(new.as_bytes())]);
     }
 }
 

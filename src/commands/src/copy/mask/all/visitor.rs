@@ -2,7 +2,7 @@
 //!
 //! It never fails: text that cannot be walked is replaced as a whole.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use ottla_schema::json::{self, Symbols, Vocabulary};
@@ -14,7 +14,7 @@ use super::super::pseudonyms::{self, Pseudonyms};
 use super::super::report::Kept;
 use super::super::selection::Selection;
 use super::super::visitor::EMBEDDED_MAX;
-use super::super::{Replaced, Tally};
+use super::super::{Replacements, Tally};
 use super::keeps::{Keeps, Step};
 
 const RECENT_SLOTS: usize = 1 << 12;
@@ -56,7 +56,7 @@ pub(super) struct Visitor<'a> {
     embedded: usize,
     /// For the hash of each masked name or map key, that of the original.
     names: BTreeMap<u64, u64>,
-    replaced: Vec<Replaced>,
+    replaced: &'a mut Replacements,
     pub has_removed: bool,
 }
 
@@ -68,8 +68,9 @@ impl<'a> Visitor<'a> {
         keeps: &'a mut Keeps,
         masks: Option<Selection<'a>>,
         tally: &'a mut Tally,
+        replaced: &'a mut Replacements,
     ) -> Visitor<'a> {
-        let (vocabulary, embedded, names, replaced, has_removed) = Default::default();
+        let (vocabulary, embedded, names, has_removed) = Default::default();
         Visitor { pseudonyms, naming, recent, keeps, masks, tally, vocabulary, embedded, names, replaced, has_removed }
     }
 
@@ -78,10 +79,10 @@ impl<'a> Visitor<'a> {
         self.vocabulary = Some((vocabulary, vec![vocabulary.symbols(None)]));
     }
 
-    /// Returns the masks of `--mask` that have matched, and the values that they have selected.
-    pub(super) fn finish(mut self) -> (BTreeSet<&'a str>, Vec<Replaced>) {
+    /// Returns the masks of `--mask` that have matched.
+    pub(super) fn finish(mut self) -> impl Iterator<Item = &'a str> {
         self.count_leaf();
-        (self.masks.map(|masks| masks.matched).unwrap_or_default(), self.replaced)
+        self.masks.into_iter().flat_map(|masks| masks.matched)
     }
 
     /// Whether nothing at or below the current position is masked.
@@ -166,10 +167,7 @@ impl<'a> Visitor<'a> {
     }
 
     fn report(&mut self, original: &[u8], replacement: &[u8]) {
-        if let Some((mask, field)) = self.named().filter(|_| original != replacement) {
-            let (original, replacement) = (original.to_vec(), replacement.to_vec());
-            self.replaced.push(Replaced { mask: mask.to_owned(), field: field.to_owned(), original, replacement });
-        }
+        self.replaced.add(self.masks.as_ref().and_then(Selection::selected), original, replacement);
     }
 
     fn descend(&mut self, names: &[&str], step: Step) {

@@ -5,6 +5,7 @@
 
 use std::ops::Range;
 
+use super::super::values::Values;
 use super::super::visitor::Visitor as Recorder;
 use super::super::{Part, rewrite_encoded};
 
@@ -25,7 +26,10 @@ pub(super) enum Window<'a> {
 
 /// Returns the key without its window, and the window if it has one.
 pub(super) fn split(key: Part<'_>) -> (Part<'_>, Option<Window<'_>>) {
-    let fits = |bytes| key.encoding.is_some_and(|it| rewrite_encoded(bytes, it, &mut Recorder::recording()).is_ok());
+    let fits = |bytes| {
+        key.encoding
+            .is_some_and(|it| rewrite_encoded(bytes, it, &mut Recorder::recording(&mut Values::default())).is_ok())
+    };
     if readings(key.bytes).next().is_none() || fits(key.bytes) {
         return (key, None);
     }
