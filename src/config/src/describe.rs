@@ -81,7 +81,7 @@ pub struct Topics {
     defaults: TopicDefaults,
     sources: Sources,
     definitions: Vec<ConfigDef>,
-    /// The entries of a topic without overrides, in the order of a response. They have no values.
+    /// The entries of a topic without overrides, in the order of a response.
     inherited: Vec<DescribedConfig>,
 }
 
@@ -91,7 +91,12 @@ impl Topics {
         let definitions = defaults.rules().all();
         let mut topics =
             Topics { defaults, sources: Sources::new(config, dynamic), definitions, inherited: Vec::new() };
-        topics.inherited = listed(&topics.definitions).into_iter().map(|def| topics.inherit(def.name)).collect();
+        let values = topics.defaults.values(&Map::new()).ok();
+        let inherit = |def: &ConfigDef| {
+            let value = values.as_ref().and_then(|values| values.get(def.name)).map(super::Value::to_text);
+            DescribedConfig { value, ..topics.inherit(def.name) }
+        };
+        topics.inherited = listed(&topics.definitions).into_iter().map(inherit).collect();
         topics
     }
 
@@ -115,10 +120,12 @@ impl Topics {
         let unlisted =
             unlisted(&self.definitions, &overrides).into_iter().filter(|(name, _)| (selection.has_key)(name));
         let listed = self.inherited.iter().filter(|it| (selection.has_key)(&it.name));
-        Ok(unlisted
-            .map(|(name, value)| entry(&self.inherit(&name), value))
-            .chain(listed.map(|it| entry(it, values.get(&it.name).map(super::Value::to_text))))
-            .collect())
+        let value = |inherited: &DescribedConfig| match &inherited.value {
+            Some(text) if !overrides.contains_key(&inherited.name) => Some(text.clone()),
+            _ => values.get(&inherited.name).map(super::Value::to_text),
+        };
+        let unlisted = unlisted.map(|(name, value)| entry(&self.inherit(&name), value));
+        Ok(unlisted.chain(listed.map(|it| entry(it, value(it)))).collect())
     }
 
     fn inherit(&self, name: &str) -> DescribedConfig {

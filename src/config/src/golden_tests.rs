@@ -195,6 +195,22 @@ fn a_selection_is_a_part_of_the_complete_description_of_a_topic() {
 }
 
 #[test]
+fn overrides_on_parsed_defaults_give_the_values_and_the_first_error_of_a_complete_parse() {
+    let defaults = node("log.segment.bytes=2000000").unwrap().topic_defaults;
+    let cases: [&[(&str, &str)]; 4] = [
+        &[],
+        &[("cleanup.policy", "compact, compact"), ("segment.bytes", " 3000000"), ("unknown", "x")],
+        &[("internal.segment.bytes", "4000"), ("confluent.key.schema.validation", "true")],
+        &[("flush.ms", "1"), ("retention.ms", "soon"), ("segment.bytes", "1")],
+    ];
+    for case in cases {
+        let overrides = BTreeMap::from_iter(case.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
+        let text = |name: &str| overrides.get(name).map(String::as_str).or_else(|| defaults.get(name));
+        assert_eq!(defaults.values(&overrides), super::Values::parse(super::Scope::Topic, text), "{case:?}");
+    }
+}
+
+#[test]
 fn created_topics_are_described_as_kafka_does() {
     let mut case = None;
     let mut count = 0;

@@ -177,6 +177,8 @@ impl std::default::Default for TopicSettings {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TopicDefaults {
     map: BTreeMap<&'static str, String>,
+    /// `map`, parsed by the rules of the current release. With it, a topic costs only the parsing of its overrides.
+    parsed: Option<Values>,
     rules: TopicRules,
 }
 
@@ -200,7 +202,8 @@ impl TopicDefaults {
             };
             map.insert(def.name, text);
         }
-        TopicDefaults { map, rules: TopicRules::default() }
+        let parsed = Values::parse(Scope::Topic, |name| map.get(name).map(String::as_str)).ok();
+        TopicDefaults { map, parsed, rules: TopicRules::default() }
     }
 
     pub fn with_rules(self, rules: TopicRules) -> TopicDefaults {
@@ -213,7 +216,10 @@ impl TopicDefaults {
 
     /// Parses a topic's overrides, and these defaults for all other settings.
     pub(super) fn values(&self, overrides: &TopicOverrides) -> Result<Values, ConfigError> {
-        self.rules.values(|name| overrides.get(name).map(String::as_str).or_else(|| self.get(name)))
+        match &self.parsed {
+            Some(parsed) if !self.rules.is_older() => parsed.with(Scope::Topic, overrides),
+            _ => self.rules.values(|name| overrides.get(name).map(String::as_str).or_else(|| self.get(name))),
+        }
     }
 
     /// The default of one key, if brokers have one for it.

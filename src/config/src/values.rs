@@ -102,6 +102,17 @@ impl Values {
         Ok(Values { entries: Arc::new(entries) })
     }
 
+    /// Returns these values of `scope` with `overrides` in their place, as [`Values::parse`] would.
+    pub(super) fn with(&self, scope: Scope, overrides: &BTreeMap<String, String>) -> Result<Values, ConfigError> {
+        let (mut values, definitions) = (self.clone(), table::all(scope));
+        for (name, text) in overrides {
+            if let Ok(index) = definitions.binary_search_by(|def| def.name.cmp(name)) {
+                Arc::make_mut(&mut values.entries)[index].1 = parse_value(&definitions[index], Some(Some(text)))?;
+            }
+        }
+        Ok(values)
+    }
+
     pub(super) fn from_map(map: BTreeMap<&'static str, Option<Value>>) -> Values {
         Values { entries: Arc::new(Vec::from_iter(map)) }
     }
