@@ -79,13 +79,15 @@ impl ReplicaManager {
 
     /// Moves a partition's entry to the checkpoint of another directory (`alterCheckpointDir`).
     pub(in crate::replica) fn move_cleaned(&self, name: &(String, i32), from: usize, to: usize) {
+        let mut has_entry = false;
         self.update_cleaned_or_warn(to, |offsets| {
             if let Some(cleaned) = offsets.get_mut(name) {
                 cleaned.directory = to;
+                has_entry = true;
             }
-            true
+            has_entry
         });
-        self.update_cleaned_or_warn(from, |_| true);
+        self.update_cleaned_or_warn(from, |_| has_entry);
     }
 
     fn update_cleaned_or_warn(&self, directory: usize, change: impl FnOnce(&mut CleanedOffsets) -> bool) {
