@@ -33,6 +33,7 @@ use super::txn_index::AbortedTxn;
 use ottla_base::clock::Now;
 use ottla_disk::{File, OpenMode};
 use ottla_record::batch::BatchHeader;
+use scan::HeaderScan;
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -330,13 +331,13 @@ impl Segment {
     /// As [`Self::locate`], but relies on headers. Returns `None` if they cannot be trusted.
     fn locate_by_headers(&self, offset: i64, (start, limit): (u64, u64)) -> Result<Option<BatchPosition>, ReadError> {
         let mut scan = self.scan(start, limit)?;
-        let mut next = || match scan.next() {
+        let next = |scan: &mut HeaderScan<'_>| match scan.next() {
             Ok(found) => Ok(Some(found)),
             Err(ReadError::Corrupt { .. }) => Ok(None),
             Err(error) => Err(error),
         };
         loop {
-            let Some(found) = next()? else { return Ok(None) };
+            let Some(found) = next(&mut scan)? else { return Ok(None) };
             // The headers cannot show whether a gap comes from compaction or from corruption, so give up at a gap.
             let Some(batch) =
                 found.filter(|batch| batch.header.base_offset <= offset || batch.header.last_offset() < offset)
@@ -348,8 +349,8 @@ impl Segment {
             }
             // A corrupt header may claim offsets of the batches after it.
             let is_certain = batch.header.base_offset == offset
-                || (next()?.is_some_and(|after| after.is_none_or(|after| after.header.base_offset > offset))
-                    && self.is_intact(&batch)?);
+                || (next(&mut scan)?.is_some_and(|after| after.is_none_or(|after| after.header.base_offset > offset))
+                    && scan.is_intact(&batch)?);
             return Ok(is_certain.then_some(batch));
         }
     }

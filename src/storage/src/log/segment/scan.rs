@@ -98,18 +98,11 @@ impl HeaderScan<'_> {
     /// As [`Self::next`], but also returns the batch's bytes if it may be a transaction marker. A marker with a wrong
     /// CRC is reported as corrupt.
     pub(crate) fn next_with_marker(&mut self) -> Result<Option<(BatchHeader, Vec<u8>)>, ReadError> {
-        let Some(BatchPosition { header, position }) = self.next()? else { return Ok(None) };
+        let Some(batch @ BatchPosition { header, position }) = self.next()? else { return Ok(None) };
         if !may_be_marker(&header) {
             return Ok(Some((header, Vec::new())));
         }
-        let at = usize::try_from(position - self.buffer_start).unwrap_or(usize::MAX);
-        let bytes = match self.buffer.get(at..at.saturating_add(header.size_in_bytes())) {
-            Some(buffered) => verify_stored_crc(buffered).map(|()| buffered.to_vec()),
-            None => {
-                let loaded = BatchPosition { header, position }.load(&*self.file);
-                loaded.map_err(|e| self.segment.error(e))?.map(|batch| batch.bytes)
-            }
-        };
+        let bytes = self.with_batch(&batch, <[u8]>::to_vec)?;
         Ok(Some((header, bytes.map_err(|error| self.segment.corrupt(position, error.to_string()))?)))
     }
 
@@ -124,6 +117,29 @@ impl HeaderScan<'_> {
             }
             batch => Ok(batch),
         }
+    }
+
+    /// Checks the CRC of a batch that this scan has returned, and hands the batch to `read`. This may wait for memory.
+    pub(crate) fn with_batch<T>(
+        &self,
+        batch: &BatchPosition,
+        read: impl FnOnce(&[u8]) -> T,
+    ) -> Result<Result<T, BatchError>, ReadError> {
+        Ok(match self.buffered(batch) {
+            Some(bytes) => verify_stored_crc(bytes).map(|()| read(bytes)),
+            None => batch.load(&*self.file).map_err(|e| self.segment.error(e))?.map(|loaded| read(&loaded.bytes)),
+        })
+    }
+
+    /// As [`Segment::is_intact`], for a batch that this scan has returned.
+    pub(super) fn is_intact(&self, batch: &BatchPosition) -> Result<bool, ReadError> {
+        self.buffered(batch).map_or_else(|| self.segment.is_intact(batch), |bytes| Ok(verify_stored_crc(bytes).is_ok()))
+    }
+
+    /// Returns the bytes of a batch, if the last read of headers has covered all of them.
+    fn buffered(&self, batch: &BatchPosition) -> Option<&[u8]> {
+        let at = usize::try_from(batch.position.checked_sub(self.buffer_start)?).ok()?;
+        self.buffer.get(at..)?.get(..batch.header.size_in_bytes())
     }
 
     fn header_at(&mut self, position: u64) -> Result<Result<BatchHeader, BatchError>, ReadError> {

@@ -134,8 +134,7 @@ impl LogSnapshot {
             {
                 continue;
             }
-            let loaded = segment.log_file().and_then(|file| batch.load(&*file)).map_err(|e| segment.error(e))?;
-            match loaded.and_then(|loaded| first_record(&batch.header, &loaded.bytes, &record_matches)) {
+            match scan.with_batch(&batch, |bytes| first_record(&batch.header, bytes, &record_matches))?.flatten() {
                 Ok(None) => {}
                 Ok(found) => return Ok(found),
                 Err(BatchError::TooLarge { limit }) => {
