@@ -33,7 +33,7 @@ use ottla_record::batch::{BatchError, BatchHeader, MAX_DECOMPRESSED_BYTES, Recor
 use ottla_record::compression::CompressionType;
 use ottla_replication::partition::ReadBound;
 use ottla_storage::log::{LogSnapshot, ReadError, TimestampAndOffset};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -56,13 +56,8 @@ async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOff
     if context.version() >= 4 && ages::is_query(&request) {
         return Box::pin(ages::handle(&context, &request)).await;
     }
-    let mut times_asked: BTreeMap<(&str, i32), usize> = BTreeMap::new();
+    let repeated = repeated_partitions(&request);
     let mut rejected = BTreeSet::new();
-    for topic in &request.topics {
-        for partition in &topic.partitions {
-            *times_asked.entry((&topic.name, partition.partition_index)).or_default() += 1;
-        }
-    }
     let mut response = ListOffsetsResponse::default();
     let mut searches = Vec::new();
     let is_isolation_known = (0..=1).contains(&request.isolation_level);
@@ -70,12 +65,12 @@ async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOff
         let allowed = context.authorize(Operation::Describe, Resource::Topic(&topic.name));
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for p in &topic.partitions {
-            let partition = (&*topic.name, p.partition_index);
+            let partition = (topic.name.as_str(), p.partition_index);
             let found =
                 match allowed.and_then(|()| context.injected(FaultTarget::Partition(&topic.name, p.partition_index))) {
                     Err(error) => Err(error),
                     Ok(()) if !is_isolation_known => Err(KafkaError::UnknownServerError),
-                    Ok(()) if times_asked.get(&partition).copied().unwrap_or(0) <= 1 => {
+                    Ok(()) if !repeated.contains(&partition) => {
                         let mut search = None;
                         let found = look_up(&context, &request, &topic.name, p, &mut search);
                         searches.extend(search.map(|search| (response.topics.len(), partitions.len(), search)));
@@ -103,6 +98,14 @@ async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOff
         }
     }
     response
+}
+
+/// Returns the partitions that occur more than once.
+fn repeated_partitions(request: &ListOffsetsRequest) -> BTreeSet<(&str, i32)> {
+    let mut seen = HashSet::with_capacity(request.topics.len());
+    let topics = request.topics.iter();
+    let asked = topics.flat_map(|topic| topic.partitions.iter().map(|it| (topic.name.as_str(), it.partition_index)));
+    asked.filter(|partition| !seen.insert(*partition)).collect()
 }
 
 /// A lookup that has to read records.

@@ -152,12 +152,12 @@ impl Node {
     /// replica here.
     pub fn find_replica(&self, topic: &str, index: i32) -> Result<Arc<Replica>, KafkaError> {
         let image = self.metadata.image();
-        let topic = image.topic(topic).ok_or(KafkaError::UnknownTopicOrPartition)?;
-        let registration = topic.partition(index).ok_or(KafkaError::UnknownTopicOrPartition)?;
-        match self.replicas.get(topic.id, index) {
-            Some(replica) => Ok(replica),
-            None if registration.replicas.contains(&self.id) => Err(self.replicas.why_absent(topic.id, index)),
-            None => Err(KafkaError::NotLeaderOrFollower),
-        }
+        let topic_id = image.topic_id(topic).ok_or(KafkaError::UnknownTopicOrPartition)?;
+        // As in `ReplicaManager.getPartitionOrError`, the partition's metadata only explains why there is no replica.
+        self.replicas.get(topic_id, index).ok_or_else(|| match image.partition(topic_id, index) {
+            None => KafkaError::UnknownTopicOrPartition,
+            Some(partition) if partition.replicas.contains(&self.id) => self.replicas.why_absent(topic_id, index),
+            Some(_) => KafkaError::NotLeaderOrFollower,
+        })
     }
 }
