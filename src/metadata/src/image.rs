@@ -223,6 +223,11 @@ impl MetadataImage {
         self.topic_ids.values().filter_map(|id| self.topics.get(id))
     }
 
+    /// The names of all topics, sorted.
+    pub fn topic_names(&self) -> impl Iterator<Item = &str> {
+        self.topic_ids.keys().map(|name| &**name)
+    }
+
     /// Topics whose name is at or after `from`, by name.
     pub fn topics_from<'a>(&'a self, from: &'a str) -> impl Iterator<Item = &'a Arc<TopicImage>> {
         self.topic_ids
@@ -383,6 +388,16 @@ impl MetadataImage {
         filter: &'a Filter,
     ) -> Option<impl Iterator<Item = &'a Arc<AccessControlEntryRecord>>> {
         self.acl_index.candidates(filter)
+    }
+
+    /// Returns the ACLs that `filter` matches, sorted by their fields, so that those of one pattern are adjacent.
+    pub fn acls_matching<'a>(&'a self, filter: &'a Filter) -> Vec<&'a AccessControlEntryRecord> {
+        let if_matching =
+            |record: &'a Arc<AccessControlEntryRecord>| filter.matches(&Acl::of(record)).then_some(&**record);
+        match self.acl_candidates(filter) {
+            Some(few) => few.filter_map(if_matching).collect(),
+            None => self.acl_index.all().filter_map(if_matching).collect(),
+        }
     }
 
     /// Whether exactly this entry exists.

@@ -22,6 +22,10 @@ impl AclIndex {
         self.0.remove(&ByContent(record));
     }
 
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Record> {
+        self.0.iter().map(|entry| &entry.0)
+    }
+
     /// Returns the entries that agree with the leading fields that `filter` specifies: resource type and name, then
     /// pattern type, principal and host. `None` if the filter does not name one resource.
     pub(crate) fn candidates<'a>(&'a self, filter: &'a Filter) -> Option<impl Iterator<Item = &'a Record>> {

@@ -155,11 +155,12 @@ fn the_candidates_of_a_filter_include_everything_that_it_matches() {
         let resource_type = pick(rng, &[ResourceType::Any, ResourceType::Topic, ResourceType::Group]);
         let pattern_type = pick(rng, &[Any, Match, Literal, Prefixed]);
         let filter = Filter { resource_type, name, pattern_type, principal, host, ..Filter::ANY };
-        let Some(candidates) = image.acl_candidates(&filter) else { continue };
-        let mut found: Vec<_> = candidates.filter(|it| filter.matches(&Acl::of(it))).collect();
+        let mut found = image.acls_matching(&filter);
+        assert!(found.is_sorted_by_key(|it| Acl::of(it)), "{filter:?}");
         found.sort_by_key(|it| it.id);
-        assert_eq!(found, Vec::from_iter(image.acls().filter(|it| filter.matches(&Acl::of(it)))), "{filter:?}");
-        matched += found.len();
+        let scanned = image.acls().map(|it| &**it).filter(|it| filter.matches(&Acl::of(it)));
+        assert_eq!(found, Vec::from_iter(scanned), "{filter:?}");
+        matched += image.acl_candidates(&filter).map_or(0, |_| found.len());
     }
     assert!(matched > 500, "{matched}");
 }

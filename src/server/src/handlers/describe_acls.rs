@@ -7,12 +7,12 @@
 use super::{RequestContext, order, rejections, text, typed_api};
 use crate::testing::intercept::{Access, View};
 use ottla_base::errors::{ApiError, KafkaError};
-use ottla_metadata::acl::{Acl, Filter};
+use ottla_metadata::acl::{Acl, Filter, PatternType, ResourceType};
 use ottla_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use ottla_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
-use std::collections::BTreeMap;
+use ottla_record::generated::metadata::AccessControlEntryRecord;
 
-typed_api!("DescribeAcls", 1..=3, DescribeAclsRequest, handle; Describe Cluster else describe_acls);
+typed_api!(#[frequent] "DescribeAcls", 1..=3, DescribeAclsRequest, handle; Describe Cluster else describe_acls);
 
 async fn handle(context: RequestContext, request: DescribeAclsRequest) -> DescribeAclsResponse {
     if context.node().security.authorization.is_none() {
@@ -26,17 +26,24 @@ async fn handle(context: RequestContext, request: DescribeAclsRequest) -> Descri
         texts,
     );
     let view = View::describing(&context, [Access::Acls]);
-    let mut patterns: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for acl in view.image().acls().map(|record| Acl::of(record)).filter(|acl| filter.matches(acl)) {
-        let entry = AclDescription::default().with_principal(text(acl.principal)).with_host(text(acl.host));
-        let entry = entry.with_operation(acl.operation.code()).with_permission_type(acl.permission.code());
-        patterns.entry((acl.resource_type, acl.name, acl.pattern_type)).or_default().push(entry);
-    }
-    let resources = patterns.into_iter().map(|((kind, name, pattern), entries)| {
+    let mut matching = view.image().acls_matching(&filter);
+    let resources = matching.chunk_by_mut(|a, b| pattern_of(a) == pattern_of(b)).map(|records| {
+        // Ids are random, so the entries of a resource are unsorted, as in Kafka.
+        records.sort_unstable_by_key(|record| record.id);
+        let entries = records.iter().map(|record| Acl::of(record)).map(|acl| {
+            let entry = AclDescription::default().with_principal(text(acl.principal)).with_host(text(acl.host));
+            entry.with_operation(acl.operation.code()).with_permission_type(acl.permission.code())
+        });
+        let (kind, name, pattern) = pattern_of(records[0]);
         let resource = DescribeAclsResource::default().with_resource_type(kind.code()).with_resource_name(text(name));
-        resource.with_pattern_type(pattern.code()).with_acls(entries)
+        resource.with_pattern_type(pattern.code()).with_acls(entries.collect())
     });
     let mut resources = Vec::from_iter(resources);
     order::scatter(&mut resources, |resource| resource.resource_name.as_str());
     DescribeAclsResponse::default().with_resources(resources)
+}
+
+fn pattern_of(record: &AccessControlEntryRecord) -> (ResourceType, &str, PatternType) {
+    let acl = Acl::of(record);
+    (acl.resource_type, acl.name, acl.pattern_type)
 }

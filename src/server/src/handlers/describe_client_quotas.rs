@@ -15,7 +15,7 @@ use ottla_java::{hash_order, hash_order_sized, string_hash};
 use ottla_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use ottla_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 
-typed_api!("DescribeClientQuotas", 0..=1, DescribeClientQuotasRequest, handle; DescribeConfigs Cluster else describe_client_quotas);
+typed_api!(#[frequent] "DescribeClientQuotas", 0..=1, DescribeClientQuotasRequest, handle; DescribeConfigs Cluster else describe_client_quotas);
 
 async fn handle(context: RequestContext, request: DescribeClientQuotasRequest) -> DescribeClientQuotasResponse {
     let components = request.components.iter().map(|component| FilterComponent {

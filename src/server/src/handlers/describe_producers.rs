@@ -12,7 +12,7 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
 use ottla_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse, ProducerId};
 
-typed_api!("DescribeProducers", 0..=0, DescribeProducersRequest, handle; Read Topic);
+typed_api!(#[frequent] "DescribeProducers", 0..=0, DescribeProducersRequest, handle; Read Topic);
 
 async fn handle(context: RequestContext, request: DescribeProducersRequest) -> DescribeProducersResponse {
     let mut response = DescribeProducersResponse::default();

@@ -18,7 +18,7 @@ use ottla_protocol::messages::describe_topic_partitions_response::{
 use ottla_protocol::messages::{BrokerId, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
 use std::collections::BTreeSet;
 
-typed_api!("DescribeTopicPartitions", 0..=0, DescribeTopicPartitionsRequest, handle; Describe Topic);
+typed_api!(#[frequent] "DescribeTopicPartitions", 0..=0, DescribeTopicPartitionsRequest, handle; Describe Topic);
 
 async fn handle(context: RequestContext, request: DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
     let node = context.node();

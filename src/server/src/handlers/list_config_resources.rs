@@ -13,7 +13,7 @@ use ottla_metadata::image::ConfigResource;
 use ottla_protocol::messages::list_config_resources_response::ConfigResource as Listed;
 use ottla_protocol::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
 
-typed_api!("ListConfigResources", 0..=1, ListConfigResourcesRequest, handle; DescribeConfigs Cluster else list_config_resources);
+typed_api!(#[frequent] "ListConfigResources", 0..=1, ListConfigResourcesRequest, handle; DescribeConfigs Cluster else list_config_resources);
 
 async fn handle(context: RequestContext, request: ListConfigResourcesRequest) -> ListConfigResourcesResponse {
     let supported: &[i8] = match context.version() {
@@ -51,7 +51,7 @@ async fn handle(context: RequestContext, request: ListConfigResourcesRequest) ->
         }
     }
     if wanted(ConfigResource::TOPIC) {
-        image.topics().for_each(|topic| list(ConfigResource::TOPIC, topic.name.to_string()));
+        image.topic_names().for_each(|name| list(ConfigResource::TOPIC, name.to_owned()));
     }
     order::config_resources(&mut response);
     response

@@ -6,12 +6,12 @@
 //! Versions
 //! - 3: replica id. 4: flexible.
 
-use super::{RequestContext, topic_name, typed_api};
+use super::{RequestContext, typed_api};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
 use ottla_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 
-typed_api!("OffsetForLeaderEpoch", 2..=4, OffsetForLeaderEpochRequest, handle; ClusterAction Cluster, Describe Topic);
+typed_api!(#[frequent] "OffsetForLeaderEpoch", 2..=4, OffsetForLeaderEpochRequest, handle; ClusterAction Cluster, Describe Topic);
 
 async fn handle(context: RequestContext, request: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
     let mut response = OffsetForLeaderEpochResponse::default();
@@ -20,7 +20,7 @@ async fn handle(context: RequestContext, request: OffsetForLeaderEpochRequest) -
     for topic in &request.topics {
         let allowed =
             if is_of_broker { Ok(()) } else { context.authorize(Operation::Describe, Resource::Topic(&topic.topic)) };
-        let mut out = OffsetForLeaderTopicResult::default().with_topic(topic_name(topic.topic.to_string()));
+        let mut out = OffsetForLeaderTopicResult::default().with_topic(topic.topic.clone());
         for asked in &topic.partitions {
             let mut partition = EpochEndOffset::default();
             partition.partition = asked.partition;
