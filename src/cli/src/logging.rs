@@ -7,7 +7,7 @@
 
 use ottla_server::telemetry::lines::{LINES, LineWriter};
 use ottla_server::telemetry::loggers::{self, PROCESS};
-use std::sync::mpsc;
+use std::sync::{Mutex, mpsc};
 use std::{fmt, io};
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
@@ -35,7 +35,9 @@ where
             Level::DEBUG => "DEBUG",
             Level::TRACE => "TRACE",
         };
-        write!(out, "[{}] {level} ", ottla_base::clock::log_time(chrono::Utc::now()))?;
+        write_time(&mut out, chrono::Utc::now())?;
+        out.write_str(level)?;
+        out.write_char(' ')?;
         let mut fields = Fields { message: String::new(), rest: String::new() };
         event.record(&mut fields);
         write_message(&mut out, &(fields.message + &fields.rest))?;
@@ -43,13 +45,25 @@ where
     }
 }
 
+/// Writes the start of a line. A request can log hundreds of lines in one millisecond, so the last text is reused.
+fn write_time(out: &mut impl fmt::Write, time: chrono::DateTime<chrono::Utc>) -> fmt::Result {
+    static LAST: Mutex<(i64, String)> = Mutex::new((i64::MIN, String::new()));
+    let (last_ms, text) = &mut *ottla_base::sync::lock(&LAST);
+    if *last_ms != time.timestamp_millis() {
+        (*last_ms, *text) = (time.timestamp_millis(), format!("[{}] ", ottla_base::clock::log_time(time)));
+    }
+    out.write_str(text)
+}
+
 /// Escapes a message, which may contain client-supplied names and line breaks. It must not be able to forge a log
 /// entry, or to send control sequences to the terminal that displays a failed test. Every continuation is indented,
 /// because an invisible character could precede a forged entry.
 fn write_message(out: &mut impl fmt::Write, message: &str) -> fmt::Result {
-    let (plain, rest) = message.split_at(message.bytes().take_while(|byte| matches!(byte, b' '..=b'~')).count());
-    out.write_str(plain)?;
-    let mut letters = rest.chars().peekable();
+    // Unlike `all`, a fold has no early exit, so it is vectorised.
+    if message.bytes().fold(true, |is_plain, byte| is_plain & matches!(byte, b' '..=b'~')) {
+        return out.write_str(message);
+    }
+    let mut letters = message.chars().peekable();
     while let Some(letter) = letters.next() {
         match letter {
             '\n' if letters.peek() != Some(&'\t') => out.write_str("\n\t")?,
@@ -155,7 +169,7 @@ pub(crate) fn warnings_of<T>(work: impl FnOnce() -> T) -> (T, Vec<String>) {
 mod tests {
     use super::*;
     use std::io::Write;
-    use std::sync::{Arc, Mutex};
+    use std::sync::Arc;
 
     #[derive(Clone, Default)]
     struct Lines(Arc<Mutex<Vec<u8>>>);
@@ -182,6 +196,15 @@ mod tests {
         let mut written = String::new();
         write_message(&mut written, "a\n [1]\n\u{200b}[2]\n\nb\u{b}\u{c}\u{85}\u{2028}\u{2029}\n").unwrap();
         assert_eq!(written, "a\n\t [1]\n\t\u{200b}[2]\n\t\n\tb\\u{b}\\u{c}\\u{85}\\u{2028}\\u{2029}\n\t");
+    }
+
+    #[test]
+    fn each_line_has_its_own_time() {
+        for ms in [5, 5, 6, 1_005, 5] {
+            let (time, mut written) = (chrono::DateTime::from_timestamp_millis(ms).unwrap(), String::new());
+            write_time(&mut written, time).unwrap();
+            assert_eq!(written, format!("[{}] ", ottla_base::clock::log_time(time)));
+        }
     }
 
     #[test]

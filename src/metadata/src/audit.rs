@@ -76,7 +76,7 @@ impl Entry {
         let Entry { subject, omitted, .. } = self;
         let rest =
             (*omitted > 0).then(|| format!("{subject} made {omitted} more in that request, which are not listed"));
-        self.changes.iter().map(move |change| format!("{subject} {change}")).chain(rest)
+        self.changes.iter().map(move |change| [subject, " ", change].concat()).chain(rest)
     }
 }
 

@@ -4,7 +4,7 @@
 //! - Partitions that do not exist are UNKNOWN_TOPIC_OR_PARTITION, each; the rest goes to the group's coordinator.
 //! - GROUP_SUBSCRIBED_TO_TOPIC for a topic that a member reads; NON_EMPTY_GROUP for a group with members that are no consumers.
 
-use super::offset_resets::OldOffsets;
+use super::offset_resets::{OldOffsets, shown};
 use super::{RequestContext, topic_name, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::group::api::{GroupRequest, GroupResponse, INVALID_OFFSET, OffsetDeleteRequest as Deletion};
@@ -63,14 +63,13 @@ async fn handle(context: RequestContext, request: OffsetDeleteRequest) -> Offset
 
 fn log(context: &RequestContext, group: &str, old: &OldOffsets, results: &[(String, Vec<(i32, KafkaError)>)]) {
     context.audit(|entry| {
+        let group = Quoted(group).to_string();
         for (topic, partitions) in results {
             for (index, error) in partitions {
-                if error.is_none() && old.get(topic, *index) != Some(INVALID_OFFSET) {
-                    let (partition, old) = (PartitionOf(topic, *index), old.shown(topic, *index));
-                    entry.add(format_args!(
-                        "deleted the offset of group {} in {partition}, which was {old}",
-                        Quoted(group)
-                    ));
+                let old = old.get(topic, *index);
+                if error.is_none() && old != Some(INVALID_OFFSET) {
+                    let (partition, old) = (PartitionOf(topic, *index), shown(old));
+                    entry.add(format_args!("deleted the offset of group {group} in {partition}, which was {old}"));
                 }
             }
         }

@@ -18,6 +18,7 @@ use ottla_coordinator::group::api::{
 use ottla_coordinator::group::{GroupRequest, GroupResponse};
 use ottla_metadata::audit::{OrUnset, PartitionOf, Quoted};
 use std::collections::BTreeMap;
+use std::fmt::{self, Display};
 use std::sync::atomic::Ordering;
 
 const ADMIN_PREFIXES: [&str; 2] = ["adminclient-", "ottla-"];
@@ -65,9 +66,9 @@ pub(super) async fn commit(
         let errors = done.topics.iter().flat_map(|topic| &topic.partitions).map(|(_, error)| error);
         context.audit(|entry| {
             for ((topic, index, offset), error) in new.into_iter().zip(errors) {
-                if error.is_none() && old.get(topic, index) != Some(offset) {
-                    let (partition, old) = (PartitionOf(topic, index), old.shown(topic, index));
-                    let group = Quoted(group);
+                let old = old.get(topic, index);
+                if error.is_none() && old != Some(offset) {
+                    let (group, partition, old) = (Quoted(group), PartitionOf(topic, index), shown(old));
                     entry.add(format_args!("reset the offset of group {group} in {partition} from {old} to {offset}"));
                 }
             }
@@ -105,13 +106,12 @@ impl OldOffsets {
     pub(super) fn get(&self, topic: &str, index: i32) -> Option<i64> {
         self.0.get(topic)?.get(&index).copied()
     }
-
-    pub(super) fn shown(&self, topic: &str, index: i32) -> String {
-        shown(self.get(topic, index))
-    }
 }
 
 /// Formats an old offset, which is `None` if it could not be read.
-pub(super) fn shown(old: Option<i64>) -> String {
-    old.map_or_else(|| "unknown".to_owned(), |old| OrUnset((old != INVALID_OFFSET).then_some(old)).to_string())
+pub(super) fn shown(old: Option<i64>) -> impl Display {
+    fmt::from_fn(move |f| match old {
+        Some(old) => OrUnset((old != INVALID_OFFSET).then_some(old)).fmt(f),
+        None => f.write_str("unknown"),
+    })
 }

@@ -22,6 +22,7 @@ use crate::limits::waits::Waits;
 use crate::quorum::MetadataCache;
 use crate::replica::Replica;
 use crate::replica::blocking::DiskMutex;
+use crate::telemetry::lines::LINES;
 use leadership::Leadership;
 use ottla_base::clock::{Clock, Now};
 use ottla_base::errors::KafkaError;
@@ -515,7 +516,7 @@ impl<K: Kind> Shards<K> {
             Job::Request(request, sender) => {
                 let token = RequestToken(self.next_token.fetch_add(1, Ordering::Relaxed));
                 waiting.extend(sender.map(|sender| (token, sender)));
-                shard.handle(token, request, now)
+                LINES.batched(|| shard.handle(token, request, now))
             }
             Job::Read(read) => {
                 read(shard.state());

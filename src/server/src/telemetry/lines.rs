@@ -4,8 +4,9 @@
 //! Lines that do not fit are dropped. Their count is logged in their place once the reader resumes. The audit log has
 //! its own share of the queue, so that neither a large change nor a flood of other lines displaces the other.
 
-use super::audit;
+use super::loggers::AUDIT;
 use ottla_metadata::audit::ENTRY_BYTES_MAX;
+use std::cell::Cell;
 use std::io::{self, Write};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -16,10 +17,24 @@ const BYTES_MAX: usize = 1 << 20;
 const AUDIT_BYTES_MAX: usize = 4 * ENTRY_BYTES_MAX;
 /// The capacity that stays reserved when nothing waits.
 const IDLE_BYTES: usize = 4 << 10;
+/// The size of the queue at which the writer is woken even within a batch, so that a large batch loses no lines.
+const BATCH_BYTES: usize = 128 << 10;
 /// How long the end of the process waits for a reader.
 const END_TIME_MAX: Duration = Duration::from_secs(1);
 
 pub static LINES: Lines = Lines::new();
+
+thread_local! {
+    static BATCH: Cell<Batch> = const { Cell::new(Batch::None) };
+}
+
+/// Whether a thread is in [`Lines::batched`], and has queued lines there without waking the writer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Batch {
+    None,
+    Empty,
+    Unannounced,
+}
 
 /// Lines that wait for the thread that writes them.
 #[derive(Debug)]
@@ -68,7 +83,31 @@ impl Lines {
             }
         }
         queue.bytes.extend_from_slice(line);
-        self.more.notify_one();
+        if BATCH.get() != Batch::None && queue.bytes.len() < BATCH_BYTES {
+            BATCH.set(Batch::Unannounced);
+        } else {
+            self.wake(queue);
+        }
+    }
+
+    /// Runs `work`, which must not block, and wakes the writer once for the lines that it logs. Waking it for each line
+    /// costs more than most of the changes that the lines describe.
+    pub(crate) fn batched<R>(&self, work: impl FnOnce() -> R) -> R {
+        let outer = BATCH.replace(Batch::Empty);
+        let result = work();
+        if BATCH.replace(outer) == Batch::Unannounced {
+            self.wake(self.queue());
+        }
+        result
+    }
+
+    fn wake(&self, queue: MutexGuard<'_, Queue>) {
+        // A busy writer looks at the queue before it sleeps.
+        let is_asleep = !queue.is_writing;
+        drop(queue);
+        if is_asleep {
+            self.more.notify_one();
+        }
     }
 
     /// Writes queued lines to `out` until the process ends.
@@ -99,6 +138,8 @@ impl Lines {
 
     /// Waits until all lines are written, for at most `END_TIME_MAX`.
     pub fn finish(&self) {
+        // A panic can interrupt a batch.
+        self.wake(self.queue());
         let is_busy = |queue: &mut Queue| queue.is_writing || !queue.bytes.is_empty();
         let _ = self.done.wait_timeout_while(self.queue(), END_TIME_MAX, is_busy);
     }
@@ -117,7 +158,7 @@ pub struct LineWriter(Share);
 impl LineWriter {
     /// Returns the writer for the lines of a `tracing` target.
     pub fn of(target: &str) -> LineWriter {
-        LineWriter(if target == audit::LOGGER { Share::Audit } else { Share::Ordinary })
+        LineWriter(if target == AUDIT { Share::Audit } else { Share::Ordinary })
     }
 }
 
@@ -157,7 +198,7 @@ mod tests {
 
     #[test]
     fn audit_lines_and_other_lines_do_not_displace_each_other() {
-        let shares = [(audit::LOGGER, AUDIT_BYTES_MAX), ("kafka.Kafka$", BYTES_MAX)];
+        let shares = [(AUDIT, AUDIT_BYTES_MAX), ("kafka.Kafka$", BYTES_MAX)];
         for order in [shares, [shares[1], shares[0]]] {
             let (lines, line) = (Lines::new(), [b'x'; 1 << 10]);
             for (target, bytes_max) in order {
@@ -166,6 +207,36 @@ mod tests {
             let queue = lines.queue();
             assert_eq!((queue.bytes.len(), queue.dropped), (AUDIT_BYTES_MAX + BYTES_MAX, 2));
         }
+    }
+
+    #[test]
+    fn a_batch_is_written_at_its_end_when_it_is_large_or_at_the_exit() {
+        static LINES: Lines = Lines::new();
+        let (written, lines) = mpsc::channel();
+        let (reads, read) = mpsc::channel();
+        std::thread::spawn(move || LINES.write_to(Pipe { written, read }));
+        let push = |line: &[u8]| LINES.push(Share::Ordinary, line);
+        let expect = |expected: &[u8]| {
+            assert_eq!(lines.recv().unwrap(), expected);
+            reads.send(()).unwrap();
+            // Wait until the writer sleeps.
+            drop(LINES.done.wait_while(LINES.queue(), |queue| queue.is_writing));
+        };
+        push(b"alone\n");
+        expect(b"alone\n");
+        LINES.batched(|| {
+            push(b"first\n");
+            LINES.batched(|| ());
+        });
+        expect(b"first\n");
+        LINES.batched(|| {
+            push(&[b'x'; BATCH_BYTES]);
+            expect(&[b'x'; BATCH_BYTES]);
+            push(b"last\n");
+            reads.send(()).unwrap();
+            LINES.finish();
+            assert_eq!(lines.recv().unwrap(), b"last\n");
+        });
     }
 
     #[test]

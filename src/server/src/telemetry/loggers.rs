@@ -20,6 +20,8 @@ use tracing::level_filters::LevelFilter;
 pub(crate) const ROOT: &str = "root";
 /// Logs each failed request at DEBUG.
 pub(crate) const REQUESTS: &str = "kafka.request.logger";
+/// The audit log. It is below `kafka`, which Kafka's log4j files keep at INFO when the root's level is raised.
+pub(crate) const AUDIT: &str = "kafka.audit.logger";
 
 /// `LogLevelConfig.VALID_LOG_LEVELS` and `OFF`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,7 +81,7 @@ impl Level {
 /// a logger that events name directly as their target.
 const LOGGERS: &[(&str, &str)] = &[
     ("kafka.Kafka$", ""),
-    (super::audit::LOGGER, ""),
+    (AUDIT, ""),
     ("kafka.coordinator.group.GroupCoordinator", "ottla_server::shards"),
     ("kafka.coordinator.transaction.TransactionCoordinator", "ottla_server::shards::brokers"),
     ("kafka.coordinator.transaction.TransactionCoordinator", "ottla_server::shards::transactions"),
@@ -130,6 +132,10 @@ const LOGGERS: &[(&str, &str)] = &[
 
 /// The logger that an event with this target belongs to.
 pub fn logger_of(target: &str) -> Cow<'_, str> {
+    // Only a logger's own name has dots.
+    if target.contains('.') && !target.contains(':') {
+        return Cow::Borrowed(target);
+    }
     let is_within = |module: &str| {
         !module.is_empty() && target.strip_prefix(module).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
     };

@@ -77,7 +77,10 @@ pub fn open(dir: &Path, node: i32, startup_warnings: &[String]) -> io::Result<()
 
 /// Takes the warnings from complete log lines. It may block on the disk, so only the log's own thread calls it.
 pub(super) fn copy_warnings(log: &[u8]) {
-    COPIER.lock().copy(&String::from_utf8_lossy(log));
+    // Most lines are no warnings, and this search is much faster than splitting them.
+    if str::from_utf8(log).map_or(true, |log| log.contains("] WARN ") || log.contains("] ERROR ")) {
+        COPIER.lock().copy(&String::from_utf8_lossy(log));
+    }
 }
 
 /// Returns the last warnings of all nodes that share `dir`, oldest first.
