@@ -408,7 +408,6 @@ pub struct DescribedGroup {
     pub error: KafkaError,
     /// The message is written from version 6 on.
     pub error_message: Option<String>,
-    pub group_id: String,
     /// The name of the group's state; `Dead` for a missing group.
     pub group_state: &'static str,
     /// The protocol type is empty when unknown.

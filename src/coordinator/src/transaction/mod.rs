@@ -144,7 +144,7 @@ impl TransactionCoordinator {
     }
 
     /// Every transactional id, at the end of the log.
-    pub fn transactions(&self) -> impl Iterator<Item = (&Arc<str>, &Transaction)> {
+    pub fn transactions(&self) -> impl ExactSizeIterator<Item = (&Arc<str>, &Transaction)> {
         self.ids.iter().map(|(id, known)| (id, &known.transaction))
     }
 

@@ -2,10 +2,11 @@
 //!
 //! Behaviour
 //! - A group with a topic that the caller may not describe is rejected entirely.
+//! - The groups that the caller may not describe come first.
 //! Versions
 //! - 1: which protocol each member speaks.
 
-use super::described_groups::DescribedGroups;
+use super::encoded_list::{EncodedList, Position};
 use super::{RequestContext, ResponseBudget, text, topic_name, typed_api};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_coordinator::group::modern::{Described, DescribedMember, NamedPartitions, Undescribed};
@@ -14,11 +15,11 @@ use ottla_protocol::messages::consumer_group_describe_response::{Assignment, Des
 use ottla_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
 use std::sync::atomic::Ordering;
 
-typed_api!("ConsumerGroupDescribe", 0..=1, ConsumerGroupDescribeRequest, handle; Describe Group, Describe Topic);
+typed_api!(#[frequent] "ConsumerGroupDescribe", 0..=1, ConsumerGroupDescribeRequest, handle; Describe Group, Describe Topic);
 
-async fn handle(context: RequestContext, request: ConsumerGroupDescribeRequest) -> DescribedGroups {
+async fn handle(context: RequestContext, request: ConsumerGroupDescribeRequest) -> EncodedList {
     context.connection.has_described_group.store(true, Ordering::Relaxed);
-    let mut groups = DescribedGroups::default();
+    let mut groups = EncodedList::new(&context, &ConsumerGroupDescribeResponse::default());
     let mut budget = ResponseBudget::new(&context);
     for id in &request.group_ids {
         let found = find(&context, id, &mut budget).await;
@@ -42,11 +43,7 @@ async fn handle(context: RequestContext, request: ConsumerGroupDescribeRequest) 
                 }
             }
             let is_denied = group.error_code == KafkaError::GroupAuthorizationFailed.code();
-            groups.add(
-                &ConsumerGroupDescribeResponse::default().with_groups(vec![group]),
-                context.version(),
-                is_denied,
-            );
+            groups.add_at(if is_denied { Position::Early } else { Position::Late }, &group);
         };
         context.node().groups.make_response(steps, add).await;
     }

@@ -4,29 +4,31 @@
 //! - 3: authorized operations. 4: static members. 6: GROUP_ID_NOT_FOUND with a text for a missing group, which older
 //!   versions show as state Dead.
 
+use super::encoded_list::EncodedList;
 use super::{OPERATIONS_NOT_ASKED, RESPONSE_TOO_LARGE, RequestContext, ResponseBudget, text, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
-use ottla_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId};
+use ottla_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
 use std::sync::atomic::Ordering;
 
-typed_api!("DescribeGroups", 0..=6, DescribeGroupsRequest, handle; Describe Group);
+typed_api!(#[frequent] "DescribeGroups", 0..=6, DescribeGroupsRequest, handle; Describe Group);
 
-async fn handle(context: RequestContext, request: DescribeGroupsRequest) -> DescribeGroupsResponse {
+async fn handle(context: RequestContext, request: DescribeGroupsRequest) -> EncodedList {
     context.connection.has_described_group.store(true, Ordering::Relaxed);
     let version = context.version();
-    let mut response = DescribeGroupsResponse::default();
+    let mut response = EncodedList::new(&context, &DescribeGroupsResponse::default());
     let mut budget = ResponseBudget::new(&context);
     let mut reader = context.node().groups.reader();
-    for id in &request.groups {
+    for id in request.groups {
         let mut group = DescribedGroup::default();
-        group.group_id = GroupId(text(id.to_string()));
+        group.group_id = id;
+        let id = group.group_id.as_str();
         group.authorized_operations = OPERATIONS_NOT_ASKED;
         if !budget.is_left().await {
             group.error_code = KafkaError::InvalidRequest.code();
             group.error_message = (version >= 6).then(|| text(RESPONSE_TOO_LARGE));
-            response.groups.push(group);
+            response.add(&group);
             continue;
         }
         let described = async {
@@ -38,7 +40,7 @@ async fn handle(context: RequestContext, request: DescribeGroupsRequest) -> Desc
             Ok(described) => {
                 group.error_code = described.error.code();
                 group.error_message = described.error_message.filter(|_| version >= 6).map(text);
-                group.group_state = text(described.group_state);
+                group.group_state = described.group_state.into();
                 group.protocol_type = text(described.protocol_type);
                 group.protocol_data = text(described.protocol_data);
                 group.members = described
@@ -60,7 +62,7 @@ async fn handle(context: RequestContext, request: DescribeGroupsRequest) -> Desc
                 }
             }
         }
-        response.groups.push(group);
+        response.add(&group);
     }
     response
 }

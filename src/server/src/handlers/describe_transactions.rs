@@ -3,16 +3,17 @@
 //! Behaviour
 //! - A decided transaction is shown with the partitions that still lack their marker.
 
-use super::{RequestContext, ResponseBudget, text, topic_name, typed_api};
+use super::encoded_list::EncodedList;
+use super::{RequestContext, ResponseBudget, topic_name, typed_api};
 use ottla_base::errors::KafkaError;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
 use ottla_protocol::messages::{DescribeTransactionsRequest, DescribeTransactionsResponse, ProducerId};
 
-typed_api!("DescribeTransactions", 0..=0, DescribeTransactionsRequest, handle; Describe TransactionalId, Describe Topic);
+typed_api!(#[frequent] "DescribeTransactions", 0..=0, DescribeTransactionsRequest, handle; Describe TransactionalId, Describe Topic);
 
-async fn handle(context: RequestContext, request: DescribeTransactionsRequest) -> DescribeTransactionsResponse {
-    let mut response = DescribeTransactionsResponse::default();
+async fn handle(context: RequestContext, request: DescribeTransactionsRequest) -> EncodedList {
+    let mut response = EncodedList::new(&context, &DescribeTransactionsResponse::default());
     let mut budget = ResponseBudget::new(&context);
     let mut reader = context.node().transactions.shards.reader();
     for id in request.transactional_ids {
@@ -26,7 +27,7 @@ async fn handle(context: RequestContext, request: DescribeTransactionsRequest) -
         match found {
             Err(error) => state.error_code = error.code(),
             Ok(transaction) => {
-                state.transaction_state = text(transaction.state.name());
+                state.transaction_state = transaction.state.name().into();
                 state.transaction_timeout_ms = transaction.timeout_ms;
                 state.transaction_start_time_ms = transaction.start_ms;
                 state.producer_id = ProducerId(transaction.producer.id);
@@ -45,7 +46,7 @@ async fn handle(context: RequestContext, request: DescribeTransactionsRequest) -
                 }
             }
         }
-        response.transaction_states.push(state);
+        response.add(&state);
     }
     response
 }

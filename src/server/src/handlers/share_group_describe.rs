@@ -2,9 +2,10 @@
 //!
 //! Behaviour
 //! - A group with an assigned topic that the caller may not describe is rejected entirely.
+//! - The groups that the caller may not describe come first.
 
 use super::consumer_group_describe::describe;
-use super::described_groups::DescribedGroups;
+use super::encoded_list::{EncodedList, Position};
 use super::{RequestContext, ResponseBudget, share_groups, text, topic_name, typed_api, with_default_message};
 use ottla_base::errors::ApiError;
 use ottla_coordinator::group::modern::{Described, DescribedMember, Undescribed};
@@ -12,16 +13,16 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::share_group_describe_response::{DescribedGroup, Member, TopicPartitions};
 use ottla_protocol::messages::{GroupId, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 
-typed_api!("ShareGroupDescribe", 1..=1, ShareGroupDescribeRequest, handle; Describe Group, Describe Topic);
+typed_api!(#[frequent] "ShareGroupDescribe", 1..=1, ShareGroupDescribeRequest, handle; Describe Group, Describe Topic);
 
-async fn handle(context: RequestContext, request: ShareGroupDescribeRequest) -> DescribedGroups {
-    let mut groups = DescribedGroups::default();
+async fn handle(context: RequestContext, request: ShareGroupDescribeRequest) -> EncodedList {
+    let mut groups = EncodedList::new(&context, &ShareGroupDescribeResponse::default());
     let mut budget = ResponseBudget::new(&context);
     for id in &request.group_ids {
         let mut group = DescribedGroup::default().with_group_id(GroupId(text(id.to_string())));
         if let Err(error) = share_groups::admit(&context, Operation::Describe, id) {
             group.error_code = error.code();
-            groups.add(&ShareGroupDescribeResponse::default().with_groups(vec![group]), context.version(), true);
+            groups.add_at(Position::Early, &group);
             continue;
         }
         let found = find(&context, id, &mut budget).await;
@@ -43,7 +44,7 @@ async fn handle(context: RequestContext, request: ShareGroupDescribeRequest) -> 
                     }
                 }
             }
-            groups.add(&ShareGroupDescribeResponse::default().with_groups(vec![group]), context.version(), false);
+            groups.add(&group);
         };
         context.node().groups.make_response(steps, add).await;
     }

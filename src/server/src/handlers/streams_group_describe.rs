@@ -2,11 +2,12 @@
 //!
 //! Behaviour
 //! - A group with a topic that the caller may not describe is rejected entirely.
+//! - The groups that the caller may not describe come first.
 //! - While the group is ready, internal topics are shown with the partitions that they have, else as the application has named them.
 //! Versions
 //! - 1: the assignor; the description of the topology, of which none is ever stored (KIP-1331).
 
-use super::described_groups::DescribedGroups;
+use super::encoded_list::{EncodedList, Position};
 use super::{RequestContext, ResponseBudget, text, typed_api};
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::{ApiError, KafkaError};
@@ -18,13 +19,13 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::streams_group_describe_response::{self as wire_response, DescribedGroup};
 use ottla_protocol::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 
-typed_api!("StreamsGroupDescribe", 0..=1, StreamsGroupDescribeRequest, handle; Describe Group, Describe Topic);
+typed_api!(#[frequent] "StreamsGroupDescribe", 0..=1, StreamsGroupDescribeRequest, handle; Describe Group, Describe Topic);
 
 /// `TopologyDescriptionStatus`.
 const NOT_STORED: i8 = 1;
 
-async fn handle(context: RequestContext, request: StreamsGroupDescribeRequest) -> DescribedGroups {
-    let mut groups = DescribedGroups::default();
+async fn handle(context: RequestContext, request: StreamsGroupDescribeRequest) -> EncodedList {
+    let mut groups = EncodedList::new(&context, &StreamsGroupDescribeResponse::default());
     let mut budget = ResponseBudget::new(&context);
     for id in &request.group_ids {
         let found = Box::pin(find(&context, id, &mut budget)).await;
@@ -44,11 +45,8 @@ async fn handle(context: RequestContext, request: StreamsGroupDescribeRequest) -
                 group.topology_description_status = NOT_STORED;
             }
             let is_denied = group.error_code == KafkaError::GroupAuthorizationFailed.code();
-            groups.add(
-                &StreamsGroupDescribeResponse { groups: vec![group], ..Default::default() },
-                context.version(),
-                is_denied,
-            );
+            let alone = StreamsGroupDescribeResponse { groups: vec![group], ..Default::default() };
+            groups.add_item_of(if is_denied { Position::Early } else { Position::Late }, &alone);
         };
         context.node().groups.make_response(steps, add).await;
     }

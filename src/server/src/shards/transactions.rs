@@ -20,7 +20,6 @@ use ottla_base::ids::{TRANSACTION_STATE_TOPIC, Uuid};
 use ottla_base::rng::Rng;
 use ottla_client::{StrBytes, text};
 use ottla_config::{BrokerConfig, keys};
-use ottla_coordinator::runtime::STEPS_LARGE;
 use ottla_coordinator::transaction::api::{Call, Operation, TopicPartition, TransactionRequest, TransactionResponse};
 use ottla_coordinator::transaction::{Transaction, TransactionConfig, TransactionCoordinator, TransactionState};
 use ottla_diagnostics::activity::Recorder;
@@ -196,15 +195,14 @@ impl Transactions {
         self.shards.submit(self.shards.partition_for(id), request(id.into(), operation)).await
     }
 
-    /// Lists the (transactional id, producer id, state) of this node's transactions, in Kafka's order. Blocks, so it
-    /// must not run on a data worker.
-    pub fn list(
+    /// Lists the (transactional id, producer id, state) of each shard's transactions, in Kafka's order.
+    pub async fn list(
         &self,
         is_wanted: impl Fn(&Transaction) -> bool + Send + Sync + 'static,
-    ) -> Result<Vec<(Arc<str>, i64, TransactionState)>, KafkaError> {
+    ) -> Result<Vec<Vec<(Arc<str>, i64, TransactionState)>>, KafkaError> {
         let listing = self.shards.read_all(
             Arc::new(is_wanted),
-            |coordinator, _| coordinator.transactions().take(STEPS_LARGE).count(),
+            |coordinator, _| coordinator.transactions().len(),
             |coordinator, is_wanted| {
                 let wanted = coordinator.transactions().filter(|(_, it)| is_wanted(it));
                 let mut listed: Vec<_> = wanted.map(|(id, it)| (Arc::clone(id), it.producer.id, it.state)).collect();
@@ -212,14 +210,14 @@ impl Transactions {
                 listed
             },
         );
-        Ok(self.shards.host.runtime.block_on(listing)?.into_iter().flatten().collect())
+        listing.await
     }
 
     /// Returns the metadata entries with which the producers of this node's shards continue after a reset.
     pub async fn notes(&self) -> Result<Vec<Note>, KafkaError> {
         let reading = self.shards.read_all(
             (),
-            |coordinator, ()| coordinator.transactions().take(STEPS_LARGE).count(),
+            |coordinator, ()| coordinator.transactions().len(),
             |coordinator, ()| coordinator.notes(),
         );
         Ok(reading.await?.concat())
@@ -229,7 +227,7 @@ impl Transactions {
     pub fn census(&self) -> Result<Census, KafkaError> {
         let counting = self.shards.read_all(
             (),
-            |coordinator, ()| coordinator.transactions().take(STEPS_LARGE).count(),
+            |coordinator, ()| coordinator.transactions().len(),
             |coordinator, ()| {
                 let mut census = Census::default();
                 for (_, transaction) in coordinator.transactions() {

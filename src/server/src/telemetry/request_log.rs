@@ -65,7 +65,7 @@ impl Names {
             Resource::TransactionalId(name) => (&mut self.transactional_ids, name),
             Resource::Cluster | Resource::DelegationToken(_) | Resource::User(_) => return,
         };
-        if name.is_empty() || names.iter().any(|known| known == name) {
+        if name.is_empty() || self.more && names.len() == NAMES_MAX || names.iter().any(|known| known == name) {
             return;
         }
         if names.len() < NAMES_MAX && name.len() <= RESOURCE_BYTES_MAX {

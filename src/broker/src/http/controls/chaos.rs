@@ -36,13 +36,10 @@ pub(super) async fn report(nodes: &mut Nodes, user: &User, period: Period) -> Ht
 
 pub(crate) async fn history_locally(node: &Arc<Node>) -> HttpResult {
     let Some(chaos) = of(node) else { return Ok(Value::Null) };
-    let own = Arc::clone(node);
-    let listing =
-        tokio::task::spawn_blocking(move || own.transactions.list(|it| it.state == TransactionState::Ongoing));
     // A coordinator that is loading cannot list its transactions. The faults are still worth reporting.
-    let open = listing.await.map_err(|_| Rejection::stopping())?.unwrap_or_default();
-    let open = open.iter().map(|(id, ..)| id).filter(|id| id.len() <= RESOURCE_BYTES_MAX).take(OPEN_TRANSACTIONS_MAX);
+    let open = node.transactions.list(|it| it.state == TransactionState::Ongoing).await.unwrap_or_default();
+    let open = open.iter().flatten().map(|(id, ..)| id).filter(|id| id.len() <= RESOURCE_BYTES_MAX);
     let mut history = chaos.recorder.lock().history().clone();
-    history.open_transactions = open.map(ToString::to_string).collect();
+    history.open_transactions = open.take(OPEN_TRANSACTIONS_MAX).map(ToString::to_string).collect();
     Ok(json!(history))
 }

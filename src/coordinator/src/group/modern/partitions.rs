@@ -92,17 +92,21 @@ impl Partitions {
     /// Topics, and the partitions of each, in the order of Java's hash maps. That is the order of Kafka's records and
     /// responses.
     pub(crate) fn by_topic(&self) -> Vec<(Uuid, Vec<Assigned>)> {
-        let chunks = self.0.chunk_by(|one, next| one.topic_id == next.topic_id);
-        let mut topics: Vec<_> = chunks.map(|chunk| (chunk[0].topic_id, chunk.to_vec())).collect();
-        ottla_java::hash_order(&mut topics, |(topic_id, _)| ottla_java::uuid_hash(*topic_id));
-        topics.iter_mut().for_each(|(_, partitions)| ottla_java::hash_order(partitions, |one| one.partition));
-        topics
+        self.in_hash_order(|one| *one, |one| one.partition)
     }
 
     /// As [`Partitions::by_topic`], without epochs.
     pub fn list(&self) -> TopicPartitions {
-        let numbers = |partitions: Vec<Assigned>| partitions.iter().map(|one| one.partition).collect();
-        self.by_topic().into_iter().map(|(topic_id, partitions)| (topic_id, numbers(partitions))).collect()
+        self.in_hash_order(|one| one.partition, |partition| *partition)
+    }
+
+    fn in_hash_order<T>(&self, item: impl Fn(&Assigned) -> T, partition: impl Fn(&T) -> i32) -> Vec<(Uuid, Vec<T>)> {
+        let chunks = self.0.chunk_by(|one, next| one.topic_id == next.topic_id);
+        let mut topics =
+            Vec::from_iter(chunks.map(|chunk| (chunk[0].topic_id, Vec::from_iter(chunk.iter().map(&item)))));
+        ottla_java::hash_order(&mut topics, |(topic_id, _)| ottla_java::uuid_hash(*topic_id));
+        topics.iter_mut().for_each(|(_, partitions)| ottla_java::hash_order(partitions, &partition));
+        topics
     }
 
     /// Returns the partitions with their topic names, omitting topics that do not exist.

@@ -22,6 +22,9 @@ pub(crate) struct Topics {
 impl Topics {
     /// Switches to a newer metadata image.
     pub(crate) fn follow(&mut self, image: &Arc<MetadataImage>) {
+        if Arc::ptr_eq(&self.image, image) {
+            return;
+        }
         if !image.shares_topic_names_with(&self.image) {
             self.names_changed_at = image.last_offset();
         }

@@ -40,7 +40,6 @@ impl GroupCoordinator {
         let mut described = DescribedGroup {
             error: KafkaError::None,
             error_message: None,
-            group_id: group_id.to_owned(),
             group_state: GroupState::Dead.name(),
             protocol_type: String::new(),
             protocol_data: String::new(),

@@ -22,8 +22,9 @@ pub(crate) use permissions;
 /// Declares the entry of an API whose request and response are plain types: name, versions, request, handler, its
 /// `Forwarding` unless that is `Never`, and after the semicolon its [`permissions`]. The key is that of the request.
 ///
-/// Put `#[frequent]` first for an API that producers and consumers call all the time. Its handler and codecs are then
-/// compiled in this crate, for speed. The others are `inline`, and so compiled with the table in `ottla-broker`, for size.
+/// Put `#[frequent]` first for an API that producers, consumers or monitoring tools call all the time. Its handler and
+/// codecs are then compiled in this crate, for speed. The others are `inline`, and so compiled with the table in
+/// `ottla-broker`, for size.
 macro_rules! typed_api {
     (#[frequent] $($rest:tt)*) => {
         typed_api!([inline(never)] $($rest)*);
