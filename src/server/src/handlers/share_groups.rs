@@ -4,6 +4,7 @@
 use super::{RequestContext, with_default_message};
 use crate::node::Node;
 use crate::shards::persister;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
 use ottla_coordinator::group::share::api::{Operation, OperationResult, Request, Start};
@@ -11,9 +12,7 @@ use ottla_coordinator::group::{GroupRequest, GroupResponse};
 use ottla_coordinator::share_state::{SharePartitionKey, StateSummary};
 use ottla_metadata::acl::{Operation as AclOperation, Resource};
 use ottla_metadata::features::SHARE_VERSION;
-use ottla_net::task::boxed;
 use std::sync::Arc;
-use tokio::task::JoinSet;
 
 /// The maximum number of concurrent share coordinator calls for one request.
 const CONCURRENT_MAX: usize = 32;
@@ -52,34 +51,36 @@ pub(super) enum PersisterRequest {
     Summary,
 }
 
-/// Sends the requests, and returns their results in order.
+/// Sends the requests, and returns their results in order. They run in the caller's task, because a local coordinator
+/// often responds at once, and waking another thread would cost more than the request.
 pub(super) async fn run(
     node: &Arc<Node>,
     group_id: &str,
     requests: Vec<(Uuid, i32, PersisterRequest)>,
 ) -> Vec<Result<Option<StateSummary>, ApiError>> {
-    let mut results = vec![Err(with_default_message(KafkaError::CoordinatorNotAvailable)); requests.len()];
+    let mut results = vec![None; requests.len()];
     let group_id = Arc::<str>::from(group_id);
     let mut waiting = requests.into_iter().enumerate();
-    let mut running = JoinSet::new();
+    let mut running = FuturesUnordered::new();
     let mut continues = true;
     loop {
         while continues
             && running.len() < CONCURRENT_MAX
             && let Some((at, (topic_id, partition, request))) = waiting.next()
         {
-            let node = Arc::clone(node);
             let key = SharePartitionKey { group_id: Arc::clone(&group_id), topic_id, partition };
-            running.spawn(boxed(async move { (at, request.run(&node, &key).await) }));
+            running.push(async move { (at, request.run(node, &key).await) });
         }
-        let Some(Ok((at, result))) = running.join_next().await else { return results };
+        let Some((at, result)) = running.next().await else { break };
         // Stop after a retriable error. The persister has already retried until its timeout, and would do so again for
         // each remaining request.
         continues &= !result
             .as_ref()
             .is_err_and(|it| it.error.is_retriable() && it.error != KafkaError::UnknownTopicOrPartition);
-        results[at] = result;
+        results[at] = Some(result);
     }
+    let not_sent = || Err(with_default_message(KafkaError::CoordinatorNotAvailable));
+    results.into_iter().map(|result| result.unwrap_or_else(not_sent)).collect()
 }
 
 impl PersisterRequest {
