@@ -17,7 +17,7 @@ use ottla_protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 use ottla_replication::partition::{Acks, AppendResult, PartitionAppend};
-use ottla_storage::log::AppendOrigin;
+use ottla_storage::log::{AppendBatch, AppendOrigin, TxnCheck};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
@@ -64,9 +64,14 @@ impl Transactions {
     /// on any other.
     pub(crate) async fn write_markers(&self, markers: &[(Marker, &str, i32)]) -> Vec<KafkaError> {
         let mut writing = Vec::with_capacity(markers.len());
-        for (marker, topic, index) in markers {
-            writing.push(self.begin_to_write(*marker, topic, *index).await);
-            tokio::task::consume_budget().await;
+        for alike in markers.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1)) {
+            let (marker, topic, _) = alike[0];
+            let wall_ms = self.shards.host.clock.now().wall_ms;
+            let batch = marker.batch(wall_ms);
+            for (.., index) in alike {
+                writing.push(self.begin_to_write(marker, topic, *index, wall_ms, batch.clone()).await);
+                tokio::task::consume_budget().await;
+            }
         }
         let deadline = Instant::now() + self.leaders.timeout;
         let mut errors = Vec::with_capacity(markers.len());
@@ -108,11 +113,17 @@ impl Transactions {
         }
     }
 
-    async fn begin_to_write(&self, marker: Marker, topic: &str, index: i32) -> Result<Writing, KafkaError> {
-        let host = &self.shards.host;
-        let wall_ms = host.clock.now().wall_ms;
+    /// `batch` is that of `marker` at `wall_ms`. The partitions of a topic share it.
+    async fn begin_to_write(
+        &self,
+        marker: Marker,
+        topic: &str,
+        index: i32,
+        wall_ms: i64,
+        batch: Result<(AppendBatch, TxnCheck), KafkaError>,
+    ) -> Result<Writing, KafkaError> {
         let replica = {
-            let image = host.metadata.latest();
+            let image = self.shards.host.metadata.latest();
             let id = image.topic_id(topic).filter(|_| !image.is_marker_early(topic, marker.producer.id, wall_ms));
             id.and_then(|id| self.replicas.get(id, index))
         };
@@ -122,7 +133,7 @@ impl Transactions {
                 self.groups.submit(Some(index), GroupRequest::CompleteTransaction(marker)).await,
             ));
         }
-        let (batch, txn) = marker.batch(wall_ms)?;
+        let (batch, txn) = batch?;
         replica.meters.mark(TopicMeter::TotalProduceRequests, 1);
         let size = BatchSize::of(&batch);
         let (token, appended) = oneshot::channel();
