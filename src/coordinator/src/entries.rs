@@ -1,7 +1,7 @@
 //! The content of one batch that a coordinator appends: its records, or the marker that ends a transaction.
 
 use super::runtime::TransactionResult;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use ottla_base::errors::KafkaError;
 use ottla_base::wire::WireError;
 use ottla_record::batch::{BatchBuilder, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE};
@@ -19,6 +19,13 @@ pub trait Record: Debug + Sized {
 
     /// Encodes the key and value for the log. Fails if a name is longer than the schema allows.
     fn encode(&self) -> Result<(Bytes, Option<Bytes>), WireError>;
+
+    /// Adds the encoded record to `batch`. A type whose batches have many records can encode them all in `scratch`.
+    fn append_to(&self, batch: &mut BatchBuilder, wall_ms: i64, _scratch: &mut BytesMut) -> Result<(), WireError> {
+        let (key, value) = self.encode()?;
+        batch.append_kv(wall_ms, Some(&key), value.as_deref());
+        Ok(())
+    }
 
     fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Self, CoordinatorRecordError>;
 
@@ -101,9 +108,9 @@ impl<R: Record> Entries<R> {
             }
         };
         builder.compression(compression);
+        let mut scratch = BytesMut::new();
         for record in self.records() {
-            let (key, value) = record.encode().map_err(|_| KafkaError::UnknownServerError)?;
-            builder.append_kv(wall_ms, Some(&key), value.as_deref());
+            record.append_to(&mut builder, wall_ms, &mut scratch).map_err(|_| KafkaError::UnknownServerError)?;
         }
         Ok((appendable(builder.build())?, check))
     }

@@ -162,9 +162,13 @@ macro_rules! coordinator_records {
             /// The key of a log record.
             pub fn encode(&self) -> Result<Bytes, WireError> {
                 let mut out = BytesMut::with_capacity(crate::codec::USUAL_BYTES);
+                self.encode_into(&mut out).map(|()| out.freeze())
+            }
+
+            /// Appends the key of a log record to `out`.
+            pub fn encode_into(&self, out: &mut BytesMut) -> Result<(), WireError> {
                 out.put_i16(self.record_type());
-                match self { $(CoordinatorRecordKey::$variant(key) => key.encode($key::HIGHEST_VERSION, &mut out)?,)* }
-                Ok(out.freeze())
+                match self { $(CoordinatorRecordKey::$variant(key) => key.encode($key::HIGHEST_VERSION, out),)* }
             }
 
             /// Reads the key of a log record.
@@ -189,7 +193,14 @@ macro_rules! coordinator_records {
 
             /// The value of a log record.
             pub fn encode(&self, version: i16) -> Result<Bytes, WireError> {
-                match self { $(CoordinatorRecordValue::$variant(value) => value.encode_versioned(version),)* }
+                let mut out = BytesMut::with_capacity(crate::codec::USUAL_BYTES);
+                self.encode_into(version, &mut out).map(|()| out.freeze())
+            }
+
+            /// Appends the value of a log record to `out`.
+            pub fn encode_into(&self, version: i16, out: &mut BytesMut) -> Result<(), WireError> {
+                out.put_i16(version);
+                match self { $(CoordinatorRecordValue::$variant(value) => value.encode(version, out),)* }
             }
 
             /// Reads the value of a log record whose key has the given type; also gives its version. A version that

@@ -6,8 +6,9 @@
 use super::GroupType;
 use super::offsets::OffsetAndMetadata;
 use crate::entries::Record;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use ottla_base::wire::WireError;
+use ottla_record::batch::BatchBuilder;
 use ottla_record::codec::CoordinatorRecordError;
 use ottla_record::generated::group::{
     CoordinatorRecordKey, CoordinatorRecordValue, GroupMetadataKey, GroupMetadataValue, OffsetCommitKey,
@@ -18,6 +19,8 @@ use ottla_record::kept_offset::{KeptOffsetKey, KeptOffsetValue};
 const OFFSET_COMMIT_VALUE_VERSION: i16 = 4;
 const OFFSET_COMMIT_VALUE_VERSION_WITH_EXPIRY: i16 = 1;
 const GROUP_METADATA_VALUE_VERSION: i16 = 3;
+/// Most records fit into a buffer of this size, which then need not grow field by field.
+const USUAL_RECORD_BYTES: usize = 256;
 
 /// A record of `__consumer_offsets`.
 #[derive(Clone, Debug, PartialEq)]
@@ -31,6 +34,17 @@ impl Record for CoordinatorRecord {
     fn encode(&self) -> Result<(Bytes, Option<Bytes>), WireError> {
         let value = self.value.as_ref().map(|(value, version)| value.encode(*version)).transpose()?;
         Ok((self.key.encode()?, value))
+    }
+
+    fn append_to(&self, batch: &mut BatchBuilder, wall_ms: i64, scratch: &mut BytesMut) -> Result<(), WireError> {
+        scratch.clear();
+        scratch.reserve(USUAL_RECORD_BYTES);
+        self.key.encode_into(scratch)?;
+        let key_bytes = scratch.len();
+        self.value.iter().try_for_each(|(value, version)| value.encode_into(*version, scratch))?;
+        let (key, value) = scratch.split_at(key_bytes);
+        batch.append_kv(wall_ms, Some(key), self.value.is_some().then_some(value));
+        Ok(())
     }
 
     fn decode(key: &[u8], value: Option<&[u8]>) -> Result<CoordinatorRecord, CoordinatorRecordError> {
@@ -150,4 +164,22 @@ pub fn group_metadata_tombstone(group: &str) -> CoordinatorRecord {
 
 fn offset_key(group: &str, topic: &str, partition: i32) -> CoordinatorRecordKey {
     OffsetCommitKey { group: group.to_owned(), topic: topic.to_owned(), partition }.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_that_share_a_buffer_have_their_own_bytes() {
+        let value = OffsetCommitValue { metadata: "text".repeat(100), ..OffsetCommitValue::default() };
+        let commit = offset_commit("group", "topic", 0, &OffsetAndMetadata::from_record(0, value));
+        let (mut shared, mut separate, mut scratch) = (BatchBuilder::new(0), BatchBuilder::new(0), BytesMut::new());
+        for record in [commit.clone(), offset_commit_tombstone("g", "t", 1), commit] {
+            record.append_to(&mut shared, 5, &mut scratch).unwrap();
+            let (key, value) = record.encode().unwrap();
+            separate.append_kv(5, Some(&key), value.as_deref());
+        }
+        assert_eq!(shared.build().unwrap(), separate.build().unwrap());
+    }
 }

@@ -9,6 +9,7 @@ use crate::group::{ClassicGroupState, GroupCx, GroupResponse};
 use crate::runtime::{Replay, RequestToken};
 use ottla_base::errors::KafkaError;
 use ottla_storage::log::{Producer, TxnCheck};
+use std::sync::Arc;
 
 impl OffsetMetadataManager<'_> {
     /// OffsetCommit, or TxnOffsetCommit with a `transaction`.
@@ -31,7 +32,7 @@ impl OffsetMetadataManager<'_> {
         let now_ms = cx.now.wall_ms;
         let expire_timestamp_ms = (request.retention_time_ms != DEFAULT_RETENTION_TIME_MS)
             .then(|| now_ms.saturating_add(request.retention_time_ms));
-        let mut records = Vec::new();
+        let mut records = Vec::with_capacity(request.topics.iter().map(|topic| topic.partitions.len()).sum());
         let mut topics = Vec::with_capacity(request.topics.len());
         for topic in &request.topics {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
@@ -45,7 +46,7 @@ impl OffsetMetadataManager<'_> {
                 let offset = OffsetAndMetadata {
                     offset: partition.offset,
                     leader_epoch: partition.leader_epoch.max(-1),
-                    metadata: metadata.into(),
+                    metadata: if metadata.is_empty() { Arc::default() } else { metadata.into() },
                     commit_timestamp_ms: now_ms,
                     expire_timestamp_ms,
                     topic_id: topic.topic_id,

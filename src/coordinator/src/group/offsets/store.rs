@@ -9,6 +9,7 @@ use super::versioned::Versioned;
 use crate::runtime::TransactionResult;
 use ottla_base::ids::Uuid;
 use ottla_record::generated::group::OffsetCommitValue;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -232,15 +233,17 @@ impl OffsetStore {
         while let Some((_, group, topic, partition)) =
             self.uncommitted.pop_front_if(|(offset, ..)| *offset < high_watermark)
         {
-            if let Some(value) = self
-                .stable
-                .get_mut(&group)
-                .and_then(|topics| topics.get_mut(&topic))
-                .and_then(|p| p.get_mut(&partition))
-            {
-                value.commit(high_watermark);
+            let Some(partitions) = self.stable.get_mut(&group).and_then(|topics| topics.get_mut(&topic)) else {
+                continue;
+            };
+            let Entry::Occupied(mut value) = partitions.entry(partition) else { continue };
+            value.get_mut().commit(high_watermark);
+            if value.get().is_vacant() {
+                value.remove();
+                if partitions.is_empty() {
+                    prune(&mut self.stable, &group, &topic, partition);
+                }
             }
-            self.vacate(&group, &topic, partition);
         }
         if self.uncommitted.is_empty() {
             self.uncommitted.shrink_to(UNCOMMITTED_CAPACITY);
