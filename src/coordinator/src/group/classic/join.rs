@@ -102,7 +102,8 @@ impl ClassicGroup {
             // Only members that wait in JoinGroup count. The group may be over its size already, and then the last to
             // rejoin are turned away.
             ClassicGroupState::PreparingRebalance => {
-                self.members.get(member_id).is_some_and(|member| member.awaiting_join.is_some())
+                self.members.len() < max_size
+                    || self.members.get(member_id).is_some_and(|member| member.awaiting_join.is_some())
                     || self.awaiting_join_count() < max_size
             }
             ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable => {
