@@ -7,6 +7,7 @@
 //! Versions
 //! - 1: synonyms. 3: types and documentation, which is Kafka's text.
 
+use super::encoded_list::{EncodedList, Position};
 use super::{
     INVALID_REQUEST_TEXT, RESPONSE_TOO_LARGE, RequestContext, ResponseBudget, owner_of_config, text, typed_api,
     with_default_message,
@@ -25,18 +26,24 @@ use ottla_protocol::messages::describe_configs_response::{
 };
 use ottla_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 
-typed_api!("DescribeConfigs", 1..=4, DescribeConfigsRequest, handle; DescribeConfigs Topic, DescribeConfigs Group, DescribeConfigs Cluster);
+typed_api!(#[frequent] "DescribeConfigs", 1..=4, DescribeConfigsRequest, handle; DescribeConfigs Topic, DescribeConfigs Group, DescribeConfigs Cluster);
 
-async fn handle(context: RequestContext, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
+const DENIALS: [KafkaError; 3] = [
+    KafkaError::TopicAuthorizationFailed,
+    KafkaError::GroupAuthorizationFailed,
+    KafkaError::ClusterAuthorizationFailed,
+];
+
+async fn handle(context: RequestContext, request: DescribeConfigsRequest) -> EncodedList {
     let version = context.version();
-    let mut response = DescribeConfigsResponse::default();
+    let mut response = EncodedList::new(&context, &DescribeConfigsResponse::default());
     // Kafka throws on a type that it does not know, and then answers every resource alike.
     let malformed = request.resources.iter().any(|r| configs::resource_type_name(r.resource_type) == "UNKNOWN");
     let mut budget = ResponseBudget::new(&context);
     for resource in &request.resources {
         let mut out = DescribeConfigsResult::default();
         out.resource_type = resource.resource_type;
-        out.resource_name = text(resource.resource_name.to_string());
+        out.resource_name = resource.resource_name.clone();
         let described = if malformed {
             Err(ApiError::new(KafkaError::InvalidRequest, INVALID_REQUEST_TEXT))
         } else if !budget.is_left().await {
@@ -52,29 +59,26 @@ async fn handle(context: RequestContext, request: DescribeConfigsRequest) -> Des
             Ok(entries) => {
                 // Kafka says "" here, never null.
                 out.error_message = Some(text(""));
+                let mut bytes = 0;
                 let configs = entries.into_iter().map(|entry| {
                     let documentation = documented(resource.resource_type, &entry.name, &request);
                     let text_bytes = documentation.as_ref().map_or(0, String::len);
-                    budget.use_up(weight(&entry, request.include_synonyms) + text_bytes);
+                    bytes += weight(&entry, request.include_synonyms) + text_bytes;
                     convert(entry, documentation, request.include_synonyms, version)
                 });
                 out.configs = configs.collect();
+                budget.use_up(bytes);
             }
         }
-        response.results.push(out);
+        // Kafka lists the denied resources last.
+        let is_denied = DENIALS.iter().any(|denial| denial.code() == out.error_code);
+        response.add_at(if is_denied { Position::Late } else { Position::Early }, &out);
         // A broker has hundreds of entries, so yield to other tasks in between. A topic takes only microseconds.
         match resource.resource_type {
             ConfigResource::TOPIC => tokio::task::consume_budget().await,
             _ => tokio::task::yield_now().await,
         }
     }
-    // Kafka lists the denied resources last.
-    let denials = [
-        KafkaError::TopicAuthorizationFailed,
-        KafkaError::GroupAuthorizationFailed,
-        KafkaError::ClusterAuthorizationFailed,
-    ];
-    response.results.sort_by_key(|result| denials.iter().any(|denial| denial.code() == result.error_code));
     response
 }
 
