@@ -120,6 +120,11 @@ pub fn space(path: &Path) -> io::Result<Space> {
     system::space(path)
 }
 
+/// Whether the volume that has `path` keeps its files in memory, as a `tmpfs` does. Only Linux reports that.
+pub fn is_in_memory(path: &Path) -> bool {
+    system::is_in_memory(path)
+}
+
 pub fn is_writable(path: &Path) -> bool {
     system::is_writable(path)
 }

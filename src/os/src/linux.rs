@@ -3,7 +3,7 @@
 use crate::process::Process;
 use crate::usage::Usage;
 use libc::{SO_RCVLOWAT, SOL_SOCKET};
-use rustix::fs::{FallocateFlags, fallocate, sendfile, syncfs};
+use rustix::fs::{FallocateFlags, fallocate, sendfile, statfs, syncfs};
 use rustix::io::{Errno, ReadWriteFlags, ioctl_fionread, preadv2, retry_on_intr};
 use rustix::net::{SendFlags, send};
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, set_parent_process_death_signal, setrlimit};
@@ -60,6 +60,11 @@ pub fn sync_tree(dir: &Path) -> io::Result<()> {
 
 pub fn allocate(file: &File, offset: u64, bytes: u64) -> io::Result<()> {
     Ok(fallocate(file, FallocateFlags::empty(), offset, bytes)?)
+}
+
+pub fn is_in_memory(path: &Path) -> bool {
+    // The types of the field and the constant differ between targets.
+    statfs(path).is_ok_and(|volume| i128::from(volume.f_type) == i128::from(libc::TMPFS_MAGIC))
 }
 
 pub fn is_lasting_mount(point: &str) -> bool {

@@ -88,6 +88,10 @@ pub fn allocate(file: &File, offset: u64, bytes: u64) -> io::Result<()> {
     (0..bytes).step_by(STEP_BYTES).try_for_each(write)
 }
 
+pub fn is_in_memory(_: &Path) -> bool {
+    false
+}
+
 /// Always returns false, because containers run only on Linux.
 pub fn is_lasting_mount(_: &str) -> bool {
     false

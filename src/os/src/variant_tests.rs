@@ -172,6 +172,7 @@ macro_rules! tests_of {
             #[test]
             fn a_missing_directory_is_no_mount() {
                 assert!(!variant::is_lasting_mount("/no/such/mount"));
+                assert!(!variant::is_in_memory(Path::new("/no/such/mount")));
             }
 
             #[test]

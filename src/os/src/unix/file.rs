@@ -10,7 +10,8 @@ use std::path::Path;
 #[cfg(target_vendor = "apple")]
 pub use crate::apple::space;
 pub use crate::variant::{
-    READS_CACHED, allocate, cache, is_lasting_mount, read_cached_at, sync_all, sync_data, sync_tree, try_lock, unlock,
+    READS_CACHED, allocate, cache, is_in_memory, is_lasting_mount, read_cached_at, sync_all, sync_data, sync_tree,
+    try_lock, unlock,
 };
 
 pub const RENAMES_OPEN_FILES: bool = true;

@@ -173,6 +173,10 @@ pub fn is_writable(path: &Path) -> bool {
     open_for_sync(&verbatim(path)).err().is_none_or(|error| is_busy(&error))
 }
 
+pub fn is_in_memory(_: &Path) -> bool {
+    false
+}
+
 pub fn is_lasting_mount(_: &str) -> bool {
     false
 }
