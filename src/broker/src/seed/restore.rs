@@ -17,8 +17,8 @@ use ottla_record::batch::BatchBuilder;
 use ottla_seed_files::records::bytes_at_most;
 use ottla_server::handlers::seeded_batches::{self, CHUNK_OFFSETS_MAX, Chunk, FOREIGN_RECORDS};
 use ottla_server::node::Node;
-use ottla_server::testing::state::seeds::Topic;
 use ottla_server::testing::state::seeds::blocks::Cursor;
+use ottla_server::testing::state::seeds::{Topic, batches};
 use std::io;
 use std::ops::Range;
 
@@ -115,7 +115,7 @@ impl Remaining<'_> {
             if let Some(ms) = batch_time {
                 builder.log_append_time(ms);
             }
-            self.writer.append(&mut builder, offset, record, self.now_ms);
+            batches::append(&mut builder, offset, record, self.writer.schema_ids, self.now_ms);
             true
         })?;
         builder.last_offset(end - 1);

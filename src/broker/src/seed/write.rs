@@ -13,17 +13,17 @@ use ottla_net::time::{self, Instant};
 use ottla_protocol::messages::describe_producers_request::TopicRequest;
 use ottla_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use ottla_protocol::messages::{DescribeProducersRequest, ProduceRequest};
-use ottla_record::batch::{self, BatchBuilder};
-use ottla_seed_files::entry::Entry;
-use ottla_seed_files::records::bytes_at_most;
 use ottla_server::node::Node;
-use ottla_server::testing::state::seeds::blocks::Cursor;
+use ottla_server::testing::state::seeds::batches::Batcher;
+use ottla_server::testing::state::seeds::blocks::{Blocks, Cursor};
 use ottla_server::testing::state::seeds::{Seed, Topic};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::mpsc;
 
 const BATCH_BYTES_MAX: i32 = 512 << 10;
+const QUEUED_BATCHES_MAX: usize = 1;
 /// How long one batch is retried.
 const BATCH_TIME_MAX: Duration = Duration::from_secs(30);
 const PRODUCE_TIMEOUT_MS: i32 = 4_000;
@@ -53,24 +53,25 @@ impl Writer<'_> {
         counts: &[usize],
     ) -> Result<(), Failure> {
         let what = format!("{}: the records of {} cannot be written", declared.place, declared.name);
-        let batch_bytes_max = self.batch_bytes_max(&declared.name);
-        let now_ms = self.node.data_time().wall_ms;
-        let rejected = |error: io::Error| Failure::Rejected(format!("{what}: {error}"));
-        for (index, mut records) in (0_i32..).zip(self.by_partition(declared, topic).await.map_err(rejected)?) {
-            let mut written = counts.get(index as usize).copied().unwrap_or(0);
-            let mut skipped = 0..written;
-            records.consume_while(&mut |_| skipped.next().is_some()).map_err(rejected)?;
-            loop {
-                let builder = self.batch(&mut records, written as i32, batch_bytes_max, now_ms).map_err(rejected)?;
-                if builder.is_empty() {
-                    break;
-                }
-                written += builder.count() as usize;
-                let batch = builder.build().map_err(rejected)?;
-                self.send(topic, index, batch).await.map_err(|error| Failure::of(&what, &error))?;
-            }
+        let batcher = Batcher {
+            producer_id: self.producer_id,
+            schema_ids: self.schema_ids.to_vec(),
+            bytes_max: self.batch_bytes_max(&declared.name),
+            now_ms: self.node.data_time().wall_ms,
+            written: counts.to_vec(),
+        };
+        let (records, count) = (self.records(declared), topic.partition_count());
+        // The next batches are built while one is written. Dropping the receiver ends that.
+        let (sender, mut batches) = mpsc::channel(QUEUED_BATCHES_MAX);
+        let building = tokio::task::spawn_blocking(move || {
+            let mut send = |index, batch| sender.blocking_send((index, batch)).map_err(io::Error::other);
+            batcher.build(&records, count, &mut send)
+        });
+        while let Some((index, batch)) = batches.recv().await {
+            self.send(topic, index as i32, batch).await.map_err(|error| Failure::of(&what, &error))?;
         }
-        Ok(())
+        let built = building.await.unwrap_or_else(|error| Err(error.into()));
+        built.map_err(|error| Failure::Rejected(format!("{what}: {error}")))
     }
 
     pub(crate) fn batch_bytes_max(&self, topic: &str) -> usize {
@@ -89,33 +90,12 @@ impl Writer<'_> {
 
     /// Returns the records of each partition of a topic that has `count` of them.
     pub(crate) async fn spread_over(&self, declared: &Topic, count: usize) -> io::Result<Vec<Cursor>> {
-        let records = self.seed.contents.get(&declared.name).map(|it| Arc::clone(&it.records)).unwrap_or_default();
-        let schema_ids = self.schema_ids.to_vec();
+        let (records, schema_ids) = (self.records(declared), self.schema_ids.to_vec());
         tokio::task::spawn_blocking(move || records.by_partition(count, &schema_ids)).await?
     }
 
-    /// Builds a batch from as many records as fit. It is empty only if no record is left.
-    fn batch(&self, records: &mut Cursor, sequence: i32, bytes_max: usize, now_ms: i64) -> io::Result<BatchBuilder> {
-        let mut builder = BatchBuilder::new(0);
-        builder.producer(self.producer_id, 0, sequence);
-        records.consume_while(&mut |record| {
-            let fits = builder.is_empty() || builder.uncompressed_size() + bytes_at_most(record) <= bytes_max;
-            if fits {
-                let offset = builder.next_offset();
-                self.append(&mut builder, offset, record, now_ms);
-            }
-            fits
-        })?;
-        Ok(builder)
-    }
-
-    /// Adds a record to a batch. `now_ms` is its default timestamp.
-    pub(super) fn append(&self, builder: &mut BatchBuilder, offset: i64, record: &Entry<'_>, now_ms: i64) {
-        let key = record.key.as_ref().map(|key| key.with_schema_id(self.schema_ids));
-        let value = record.value.as_ref().map(|value| value.with_schema_id(self.schema_ids));
-        let headers = &record.borrowed_headers();
-        let timestamp = record.timestamp_ms.unwrap_or(now_ms);
-        builder.append_at(offset, batch::Record { timestamp, key: key.as_deref(), value: value.as_deref(), headers });
+    fn records(&self, declared: &Topic) -> Arc<Blocks> {
+        self.seed.contents.get(&declared.name).map(|it| Arc::clone(&it.records)).unwrap_or_default()
     }
 
     async fn send(&self, topic: &TopicImage, index: i32, batch: Bytes) -> Result<(), ApiError> {

@@ -1,6 +1,6 @@
 //! The records of a declared topic, as blocks in a [`Spool`]. Memory holds only the list of blocks.
 //!
-//! Records are stored in their declared order, and sorted by partition just before they are written. Only then are the
+//! Records are stored in their declared order, and get their partitions just before they are written. Only then are the
 //! schema ids in their keys and the topic's number of partitions known.
 //!
 //! Sorting takes about 20 MiB of memory, and a second temporary file while the topic is written.
@@ -123,10 +123,21 @@ impl Blocks {
         self.sort(count, schema_ids, WINDOW_BYTES)
     }
 
-    fn sort(&self, count: usize, schema_ids: &[i32], window_bytes: usize) -> io::Result<Vec<Cursor>> {
+    /// Returns the function that takes the records in their declared order, and gives each one of `count` partitions.
+    pub(super) fn partitioner(&self, count: usize, schema_ids: &[i32]) -> io::Result<impl FnMut(&Entry<'_>) -> usize> {
         if self.partition_max >= count {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "it has too few partitions"));
         }
+        let mut round_robin = (0..count).cycle();
+        Ok(move |record: &Entry<'_>| match (record.partition, &record.key) {
+            (Some(index), _) => index as usize,
+            (None, Some(key)) => partition_of_key(&key.with_schema_id(schema_ids), count),
+            (None, None) => round_robin.next().unwrap_or(0),
+        })
+    }
+
+    fn sort(&self, count: usize, schema_ids: &[i32], window_bytes: usize) -> io::Result<Vec<Cursor>> {
+        let mut partition_of = self.partitioner(count, schema_ids)?;
         if self.blocks.is_empty() || count == 1 {
             return Ok((0..count).map(|_| self.all()).collect());
         }
@@ -136,7 +147,6 @@ impl Blocks {
             index: Vec::new(),
             partitions: vec![Vec::new(); count],
         };
-        let mut round_robin = (0..count).cycle();
         for (block, partition) in &self.blocks {
             if let Some(partition) = partition {
                 sorter.flush()?;
@@ -147,11 +157,7 @@ impl Blocks {
             if sorter.window.len() + bytes.len() > window_bytes {
                 sorter.flush()?;
             }
-            sorter.add(&bytes, |record| match (record.partition, &record.key) {
-                (Some(index), _) => index as usize,
-                (None, Some(key)) => partition_of_key(&key.with_schema_id(schema_ids), count),
-                (None, None) => round_robin.next().unwrap_or(0),
-            })?;
+            sorter.add(&bytes, &mut partition_of)?;
         }
         sorter.flush()?;
         Ok(sorter.partitions.into_iter().map(Cursor::new).collect())

@@ -2,6 +2,7 @@
 //!
 //! The submodules do the work for each byte of a seed. They are in this crate because it is optimised for speed.
 
+pub mod batches;
 pub mod blocks;
 pub mod content;
 pub mod spool;
