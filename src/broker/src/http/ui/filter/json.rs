@@ -8,7 +8,6 @@ use serde_json::value::RawValue;
 
 /// Bounds the stack.
 const DEPTH_MAX: usize = 128;
-const WHITESPACE: [char; 4] = [' ', '\t', '\r', '\n'];
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Step {
@@ -32,7 +31,7 @@ pub(super) enum Leaf<'a> {
 pub(super) fn any(text: &str, path: &[Step], descends: bool, test: &dyn Fn(Leaf<'_>) -> bool) -> Option<bool> {
     let mut walk = Walk { rest: text, descends, test, is_found: false };
     walk.value(path, 0)?;
-    walk.rest.trim_start_matches(WHITESPACE).is_empty().then_some(walk.is_found)
+    walk.peek().is_none().then_some(walk.is_found)
 }
 
 struct Walk<'a> {
@@ -46,13 +45,13 @@ impl<'a> Walk<'a> {
     fn value(&mut self, path: &[Step], depth: usize) -> Option<()> {
         if depth > DEPTH_MAX {
             return None;
-        } else if self.take('[') {
+        } else if self.take(b'[') {
             self.elements(path, depth)?;
             self.note(path, Leaf::Nested);
-        } else if self.take('{') {
+        } else if self.take(b'{') {
             self.members(path, depth)?;
             self.note(path, Leaf::Nested);
-        } else if self.rest.starts_with('"') {
+        } else if self.peek() == Some(b'"') {
             let text: String = self.read()?;
             self.note(path, Leaf::Text(&text));
         } else {
@@ -71,7 +70,7 @@ impl<'a> Walk<'a> {
     }
 
     fn elements(&mut self, path: &[Step], depth: usize) -> Option<()> {
-        self.list(']', |walk, index| match path {
+        self.list(b']', |walk, index| match path {
             [Step::Index(wanted), rest @ ..] if *wanted == index => walk.value(rest, depth + 1),
             [Step::Index(_), ..] => walk.skip(),
             _ => walk.value(path, depth + 1),
@@ -79,9 +78,9 @@ impl<'a> Walk<'a> {
     }
 
     fn members(&mut self, path: &[Step], depth: usize) -> Option<()> {
-        self.list('}', |walk, _| {
+        self.list(b'}', |walk, _| {
             let name: String = walk.read()?;
-            walk.take(':').then_some(())?;
+            walk.take(b':').then_some(())?;
             match path {
                 [Step::Name(wanted), rest @ ..] if *wanted == name => walk.value(rest, depth + 1),
                 [] if walk.descends => walk.value(path, depth + 1),
@@ -91,10 +90,10 @@ impl<'a> Walk<'a> {
     }
 
     /// Reads the items of an array or object, and its closing bracket.
-    fn list(&mut self, end: char, mut item: impl FnMut(&mut Self, usize) -> Option<()>) -> Option<()> {
+    fn list(&mut self, end: u8, mut item: impl FnMut(&mut Self, usize) -> Option<()>) -> Option<()> {
         let mut index = 0;
         while !self.take(end) {
-            if index > 0 && !self.take(',') {
+            if index > 0 && !self.take(b',') {
                 return None;
             }
             item(self, index)?;
@@ -114,11 +113,18 @@ impl<'a> Walk<'a> {
         Some(value)
     }
 
-    /// Skips white space, and then `sign` if it comes next.
-    fn take(&mut self, sign: char) -> bool {
-        self.rest = self.rest.trim_start_matches(WHITESPACE);
-        let Some(rest) = self.rest.strip_prefix(sign) else { return false };
-        self.rest = rest;
-        true
+    /// Skips white space, and then the ASCII character `sign` if it comes next.
+    fn take(&mut self, sign: u8) -> bool {
+        let is_next = self.peek() == Some(sign);
+        self.rest = &self.rest[usize::from(is_next)..];
+        is_next
+    }
+
+    /// Skips white space, and returns the next byte.
+    fn peek(&mut self) -> Option<u8> {
+        while let [b' ' | b'\t' | b'\r' | b'\n', ..] = self.rest.as_bytes() {
+            self.rest = &self.rest[1..];
+        }
+        self.rest.as_bytes().first().copied()
     }
 }
