@@ -65,6 +65,26 @@ fn the_latest_records_are_those_of_the_latest_times_even_after_a_late_one() {
 }
 
 #[test]
+fn newer_pages_merge_partitions_by_time_however_unevenly_they_contribute() {
+    let node = Controlled::with(&[]);
+    let mut client = node.broker.connect();
+    create(&mut client, "t", 4, &[("retention.ms", "-1")]);
+    // Two partitions alternate at different rates. One precedes them, and one follows them.
+    let mut wanted = Vec::new();
+    for (partition, first, step, count) in [(0, 100, 6, 10), (1, 1000, 1, 15), (2, 101, 2, 30), (3, 0, 1, 15)] {
+        write(&mut client, partition, (0..count).map(|offset| first + step * offset));
+        wanted.extend((0..count).map(|offset| (first + step * offset, (i64::from(partition), offset))));
+    }
+    wanted.sort_unstable();
+    let wanted: Vec<_> = wanted.into_iter().map(|(_, place)| place).collect();
+    for limit in [1, 3, 12, 100] {
+        let first = node.ask("records", json!({ "topic": "t", "from": "earliest", "limit": limit }));
+        assert_eq!(places(&first), wanted[..wanted.len().min(limit)], "{limit}");
+        assert_eq!(paged(&node, "earliest", json!({ "limit": limit })), wanted, "{limit}");
+    }
+}
+
+#[test]
 fn pages_have_each_record_once_with_times_out_of_order_gaps_and_transactions() {
     let node = Controlled::with(&[]);
     let mut client = node.broker.connect();

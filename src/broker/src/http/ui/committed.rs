@@ -10,13 +10,13 @@ use super::content::Content;
 use super::exact::{Exact, Selector, Skipped};
 use super::records;
 use super::scan::{Cursor, Direction, Scan};
+use super::shown::{Object, Shown};
 use crate::http::serializer::Subjects;
 use crate::http::{HttpResult, Rejection};
 use bytes::Bytes;
 use ottla_base::work_memory::Denied;
 use ottla_metadata::TopicImage;
 use ottla_server::node::Node;
-use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -29,8 +29,7 @@ const BYTES_MAX: usize = 16 << 20;
 /// The matching records in one range of offsets for each partition.
 #[derive(Debug)]
 pub(crate) struct Committed<'a> {
-    /// Each record as JSON text.
-    pub records: Vec<String>,
+    records: Vec<Shown>,
     /// The reason, if a limit has left out matching records.
     pub truncated: Option<String>,
     /// How far each partition has been read. It is before the end of its range if its leader did not respond.
@@ -59,7 +58,7 @@ impl<'a> Committed<'a> {
         let content = Content { exact, ..records::content(node, topic, Need::Complete, allowance) };
         let cursors = ranges.iter().map(|(index, it)| (*index, Cursor::new(it.start, it.start, it.end, it.end)));
         let mut scan = Scan::new(cursors.collect(), Direction::Newer, content, RECORDS_MAX + 1, allowance);
-        // Unlike in the web UI, a record is kept only as text, so twice as much fits into the allowance.
+        // Unlike in the web UI, a record's weight is the length of its text, so twice as much fits into the allowance.
         scan.weight_max = 2 * allowance.shown_bytes_max();
         while !scan.wanted().is_empty() {
             scan = records::read(node, topic, scan, node.config.waits.records_query, &lease).await?;
@@ -87,14 +86,18 @@ impl<'a> Committed<'a> {
         Ok(Committed { records, truncated, reached, skipped, lease })
     }
 
+    /// Returns each record as JSON text.
+    pub(crate) fn records(&self) -> impl ExactSizeIterator<Item = &str> + DoubleEndedIterator {
+        self.records.iter().map(|record| record.json.as_str())
+    }
+
     pub(crate) fn into_body(self) -> Bytes {
-        let mut body = String::with_capacity(self.records.iter().map(|it| it.len() + 1).sum::<usize>() + 1024);
-        body.push_str("{\"records\":[");
-        for (at, record) in self.records.into_iter().enumerate() {
-            body.extend([if at == 0 { "" } else { "," }, &record]);
-        }
-        body.push_str(&format!("],\"truncated\":{}}}\n", json!(self.truncated)));
-        self.lease.into_body(body)
+        let mut text = String::new();
+        let mut body = Object::new(&mut text);
+        body.texts("records", self.records);
+        body.value("truncated", self.truncated);
+        drop(body);
+        self.lease.into_body(text + "\n")
     }
 }
 
@@ -108,15 +111,16 @@ enum Limit {
 }
 
 /// Takes the results of [`super::exact::show`], up to the first that exceeds a limit.
-fn within_limits(shown: Vec<Value>) -> (Vec<String>, Option<Limit>) {
-    let (mut records, mut size) = (Vec::new(), 0);
-    for mut pair in shown {
-        size += pair[0].as_u64().unwrap_or(0);
-        if records.len() == RECORDS_MAX || size > BYTES_MAX as u64 {
-            return (records, Some(Limit::Response));
+fn within_limits(mut records: Vec<Shown>) -> (Vec<Shown>, Option<Limit>) {
+    let mut size = 0;
+    let exceeding = records.iter().enumerate().find_map(|(at, record)| {
+        size += record.size;
+        if at == RECORDS_MAX || size > BYTES_MAX {
+            Some((at, Limit::Response))
+        } else {
+            record.json.is_empty().then_some((at, Limit::Memory))
         }
-        let Value::String(text) = pair[1].take() else { return (records, Some(Limit::Memory)) };
-        records.push(text);
-    }
-    (records, None)
+    });
+    records.truncate(exceeding.map_or(usize::MAX, |(at, _)| at));
+    (records, exceeding.map(|(_, limit)| limit))
 }

@@ -4,14 +4,14 @@ use super::batches::{Readable, Stored};
 use super::decoder::{DecodeError, Decoded, Decoder, Part, is_short_protobuf, number};
 use super::exact::{self, Exact};
 use super::filter::{Filter, Source, Texts, has_escaped};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use super::shown::{self, Object, Shown};
 use ottla_base::work_memory::{Denied, Reservation};
 use ottla_registry::parsed::Parsed;
 use ottla_registry::{DecodedText, Extent};
 use regex::bytes::Regex;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::borrow::Cow;
+use std::cell::Cell;
 
 /// In a list, a larger key or value is not decoded by its schema.
 const DECODED_BYTES_MAX: usize = 64 << 10;
@@ -64,106 +64,121 @@ impl Content {
         decoder.denied.take().map_or(Ok(is_selected), |denied| Err(denied.into()))
     }
 
-    /// Returns the record as JSON for the UI, and its approximate memory use.
-    pub(super) fn show(&mut self, stored: &Stored<'_>) -> Readable<(Value, usize)> {
+    /// Returns the record as JSON for the UI.
+    pub(super) fn show(&mut self, stored: &Stored<'_>) -> Readable<Shown> {
         let Stored { batch, record, .. } = stored;
         let Truncation { field: extent, headers_max } = self.truncation;
         let bytes_max = extent.bytes_max();
         if let Some(exact) = &self.exact {
             return exact::show(&mut self.decoder, &exact.subjects, stored, bytes_max);
         }
-        let mut weight = 0;
-        let [key, value] = [Part::Key, Part::Value].map(|part| {
-            let bytes = part.of(record).filter(|_| !batch.header.is_control())?;
-            let is_decodable = bytes.len() <= bytes_max.max(DECODED_BYTES_MAX);
-            let decoded = if is_decodable { self.decoder.decode(record, part, extent) } else { None };
-            // An export must not get bytes in place of JSON because of a limit, without saying so.
-            let is_limited = matches!(extent, Extent::Complete(_))
-                && match decoded.as_ref().map(|decoded| &decoded.text) {
-                    Some(Err(DecodeError::Memory(_) | DecodeError::LargeSchema(_))) => true,
-                    Some(Err(DecodeError::InvalidPayload(_))) => {
-                        let start = self.decoder.decode(record, part, Extent::Start(bytes_max));
-                        start.is_some_and(|start| !matches!(start.text, Err(DecodeError::InvalidPayload(_))))
-                    }
-                    _ => false,
-                };
-            // A key is far more often a number than a message.
-            let number = number(bytes, b"").filter(|_| matches!(part, Part::Key) || !is_short_protobuf(bytes));
-            let mut shown = field(bytes, number, decoded, bytes_max, &mut weight);
-            if is_limited {
-                shown["too_large_to_decode"] = true.into();
+        let weight = Cell::new(0);
+        let json = shown::object(FIELD_OVERHEAD_BYTES + record.size_in_bytes.min(bytes_max) * 4 / 3, |shown| {
+            shown.value("partition", stored.partition);
+            shown.value("offset", stored.offset);
+            shown.value("timestamp", stored.timestamp);
+            shown.value("header_count", record.header_count);
+            shown.value("producer_id", batch.header.producer_id);
+            shown.value("transaction", batch.transaction);
+            shown.value("marker", batch.marker);
+            for part in Part::BOTH {
+                shown.object(part.name(), part.of(record).filter(|_| !batch.header.is_control()), |shown, bytes| {
+                    weight.set(weight.get() + self.show_part(shown, stored, part, bytes));
+                });
             }
-            Some(shown)
+            let weight_max = weight.get() + bytes_max.max(HEADERS_BYTES_MAX);
+            let headers = record.headers().take(headers_max).take_while(|_| weight.get() <= weight_max);
+            shown.objects("headers", headers, |shown, (name, value)| {
+                weight.set(weight.get() + header(shown, name, value, bytes_max));
+            });
         });
         // Without a lasting reason, an export must not get bytes in place of JSON.
         if self.decoder.denied.take() == Some(Denied::Busy) {
             return Err(Denied::Busy.into());
         }
-        let weight_max = weight + bytes_max.max(HEADERS_BYTES_MAX);
-        let mut headers = Vec::new();
-        for (name, value) in record.headers().take(headers_max) {
-            if weight > weight_max {
-                break;
-            }
-            let kept = &name[..name.len().min(bytes_max)];
-            let shown = String::from_utf8_lossy(kept);
-            weight += FIELD_OVERHEAD_BYTES + shown.len();
-            let mut header = json!({ "name": shown });
-            if str::from_utf8(name).is_err() {
-                weight += kept.len();
-                header["name_base64"] = STANDARD.encode(kept).into();
-            }
-            header["value"] = value.map(|bytes| field(bytes, number(bytes, name), None, bytes_max, &mut weight)).into();
-            headers.push(header);
+        Ok(Shown {
+            offset: stored.offset,
+            json,
+            size: record.size_in_bytes,
+            weight: weight.get() + FIELD_OVERHEAD_BYTES,
+        })
+    }
+
+    /// Writes a key or value. Like the functions below, it returns the approximate memory use.
+    fn show_part(&mut self, shown: &mut Object<'_>, stored: &Stored<'_>, part: Part, bytes: &[u8]) -> usize {
+        let (record, extent) = (&stored.record, self.truncation.field);
+        let bytes_max = extent.bytes_max();
+        let is_decodable = bytes.len() <= bytes_max.max(DECODED_BYTES_MAX);
+        let decoded = if is_decodable { self.decoder.decode(record, part, extent) } else { None };
+        // An export must not get bytes in place of JSON because of a limit, without saying so.
+        let is_limited = matches!(extent, Extent::Complete(_))
+            && match decoded.as_ref().map(|decoded| &decoded.text) {
+                Some(Err(DecodeError::Memory(_) | DecodeError::LargeSchema(_))) => true,
+                Some(Err(DecodeError::InvalidPayload(_))) => {
+                    let start = self.decoder.decode(record, part, Extent::Start(bytes_max));
+                    start.is_some_and(|start| !matches!(start.text, Err(DecodeError::InvalidPayload(_))))
+                }
+                _ => false,
+            };
+        // A key is far more often a number than a message.
+        let number = number(bytes, b"").filter(|_| matches!(part, Part::Key) || !is_short_protobuf(bytes));
+        let weight = field(shown, bytes, number, decoded, bytes_max);
+        if is_limited {
+            shown.value("too_large_to_decode", true);
         }
-        let mut shown = json!({
-            "partition": stored.partition, "offset": stored.offset, "timestamp": stored.timestamp,
-            "header_count": record.header_count, "producer_id": batch.header.producer_id,
-            "transaction": batch.transaction, "marker": batch.marker,
-        });
-        // The macro would copy these.
-        shown["key"] = key.into();
-        shown["value"] = value.into();
-        shown["headers"] = headers.into();
-        Ok((shown, weight + FIELD_OVERHEAD_BYTES))
+        weight
     }
 }
 
+fn header(shown: &mut Object<'_>, name: &[u8], value: Option<&[u8]>, bytes_max: usize) -> usize {
+    let kept = &name[..name.len().min(bytes_max)];
+    let text = String::from_utf8_lossy(kept);
+    let mut weight = FIELD_OVERHEAD_BYTES + text.len();
+    shown.value("name", text);
+    if str::from_utf8(name).is_err() {
+        weight += kept.len();
+        shown.base64("name_base64", kept);
+    }
+    shown.object("value", value, |shown, bytes| weight += field(shown, bytes, number(bytes, name), None, bytes_max));
+    weight
+}
+
 fn field(
+    shown: &mut Object<'_>,
     bytes: &[u8],
     number: Option<(&str, String)>,
     decoded: Option<Decoded>,
     bytes_max: usize,
-    weight: &mut usize,
-) -> Value {
+) -> usize {
     let kept = &bytes[..bytes.len().min(bytes_max)];
-    *weight += FIELD_OVERHEAD_BYTES + kept.len();
-    let mut shown = json!({ "size": bytes.len(), "base64": STANDARD.encode(kept) });
+    let mut weight = FIELD_OVERHEAD_BYTES + kept.len();
+    shown.value("size", bytes.len());
+    shown.base64("base64", kept);
     if let Some(Decoded { id, context, text, later_message }) = decoded {
         if let Some(name) = later_message {
-            *weight += name.len();
-            shown["later_message"] = name.into();
+            weight += name.len();
+            shown.value("later_message", name);
         }
         if let Ok(DecodedText { inexact: Some(why), .. }) = &text {
-            shown["inexact"] = why.to_string().into();
+            shown.value("inexact", why.to_string());
         }
         let (name, text) = match &text {
             Ok(DecodedText { text, .. }) => ("decoded", text[..text.floor_char_boundary(bytes_max)].to_owned()),
             Err(why) => ("decode_error", why.to_string()),
         };
-        *weight += text.len();
-        shown[name] = text.into();
+        weight += text.len();
+        shown.value(name, text);
         if !id.is_null() {
-            shown["schema_id"] = id;
+            shown.value("schema_id", id);
         }
         if let Some(context) = context {
-            shown["schema_context"] = context;
+            shown.value("schema_context", context);
         }
     } else if let Some((kind, digits)) = number {
         // The digits are sent as a string, because JavaScript would round a long.
-        shown["number"] = json!({ "type": kind, "digits": digits });
+        shown.value("number", json!({ "type": kind, "digits": digits }));
     }
-    shown
+    weight
 }
 
 /// `held` receives the reservations of decoded texts.
@@ -191,7 +206,9 @@ fn texts<'a>(decoder: &mut Decoder, stored: &Stored<'a>, source: &Source, held: 
 }
 
 fn plain<'a>(bytes: &'a [u8], header: &[u8]) -> Cow<'a, str> {
-    number(bytes, header).map_or_else(|| String::from_utf8_lossy(bytes), |(_, digits)| digits.into())
+    // The lossy conversion is several times slower, even for valid text.
+    let text = || str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed);
+    number(bytes, header).map_or_else(text, |(_, digits)| digits.into())
 }
 
 fn has_text(decoder: &mut Decoder, stored: &Stored<'_>, search: &Regex) -> bool {

@@ -70,6 +70,8 @@ struct Schema {
     parsed: Result<Parsed, DecodeError>,
 }
 
+/// What identifies a schema among the records of one topic.
+type SchemaKey = (Part, SchemaId);
 type Lookup = (String, oneshot::Sender<Option<Reply>>);
 
 #[derive(Debug)]
@@ -77,13 +79,13 @@ pub(super) struct Decoder {
     topic: Arc<str>,
     /// The channel for lookups, or `None` if there is no registry or it has failed to respond.
     registry: Option<mpsc::Sender<Lookup>>,
-    /// The cached lookups, by request path. `None` means that the registry does not know the id.
-    known: BTreeMap<String, Option<Result<Reply, DecodeError>>>,
+    /// The cached lookups. `None` means that the registry does not know the id.
+    known: BTreeMap<SchemaKey, Option<Result<Reply, DecodeError>>>,
     known_bytes: usize,
     known_bytes_max: usize,
-    /// The paths for the next lookups. The first two are looked up in any case, so that a scan always advances.
-    wanted: Vec<String>,
-    parsed: BTreeMap<String, Schema>,
+    /// The next lookups. The first two are looked up in any case, so that a scan always advances.
+    wanted: Vec<SchemaKey>,
+    parsed: BTreeMap<SchemaKey, Schema>,
     parsed_text_bytes: usize,
     /// The latest denial of memory, until the caller takes it.
     pub denied: Option<Denied>,
@@ -121,17 +123,17 @@ impl Decoder {
 
     /// Whether the record can be decoded without a lookup.
     pub(super) fn knows(&self, record: &RecordView<'_>) -> bool {
-        Part::BOTH.iter().filter_map(|part| self.route(record, *part)).all(|(route, _)| self.known.contains_key(&route))
+        Part::BOTH.iter().filter_map(|part| self.key(record, *part)).all(|(key, _)| self.known.contains_key(&key))
     }
 
     /// Notes the record's schemas for [`Decoder::look_up`], after which the first such record is known.
     pub(crate) fn want(&mut self, record: &RecordView<'_>) {
         let is_first = self.wanted.is_empty();
         for part in Part::BOTH {
-            let Some((route, _)) = self.route(record, part) else { continue };
-            let is_missing = !self.known.contains_key(&route) && self.wanted.len() < WANTED_MAX;
-            if is_first || (is_missing && !self.wanted.contains(&route)) {
-                self.wanted.push(route);
+            let Some((key, _)) = self.key(record, part) else { continue };
+            let is_missing = !self.known.contains_key(&key) && self.wanted.len() < WANTED_MAX;
+            if is_first || (is_missing && !self.wanted.contains(&key)) {
+                self.wanted.push(key);
             }
         }
     }
@@ -147,12 +149,13 @@ impl Decoder {
             self.known.clear();
             self.known_bytes = 0;
         }
-        for (at, route) in wanted.into_iter().enumerate() {
+        for (at, key) in wanted.into_iter().enumerate() {
             if at >= Part::BOTH.len() && (self.is_full() || Instant::now() >= deadline) {
                 break;
-            } else if self.known.contains_key(&route) {
+            } else if self.known.contains_key(&key) {
                 continue;
             }
+            let route = self.route(key);
             let Some(reply) = self.ask(&route).filter(|reply| reply.status < 500) else {
                 (self.registry, self.has_failed) = (None, true);
                 break;
@@ -161,7 +164,7 @@ impl Decoder {
             let fits = reply.body.len() <= self.known_bytes_max;
             self.known_bytes += route.len() + if is_schema && fits { reply.body.len() } else { 0 };
             let reply = if fits { Ok(reply) } else { Err(DecodeError::LargeSchema(self.known_bytes_max)) };
-            self.known.insert(route, is_schema.then_some(reply));
+            self.known.insert(key, is_schema.then_some(reply));
         }
         true
     }
@@ -228,8 +231,8 @@ impl Decoder {
         part: Part,
         read: impl FnOnce(&Parsed, &[u8]) -> Result<T, Invalid>,
     ) -> Option<(Value, Option<Value>, Result<T, DecodeError>)> {
-        let (route, Framing { indexes, payload, .. }) = self.route(record, part)?;
-        let Schema { id, context, parsed } = self.schema(route)?;
+        let (key, Framing { indexes, payload, .. }) = self.key(record, part)?;
+        let Schema { id, context, parsed } = self.schema(key)?;
         let result = parsed.as_ref().map_err(Clone::clone).and_then(|parsed| {
             let reading = work_memory::for_request(|| {
                 if indexes.is_empty() {
@@ -243,21 +246,24 @@ impl Decoder {
         Some((id.clone(), context.clone(), result))
     }
 
-    /// Returns the registry's path for the schema of a key or value, and its framing.
+    /// Returns `None` if a key or value names no schema, or there is no registry to ask.
+    fn key<'a>(&self, record: &RecordView<'a>, part: Part) -> Option<(SchemaKey, Framing<'a>)> {
+        self.registry.as_ref()?;
+        framing(record, part).map(|framing| ((part, framing.id), framing))
+    }
+
+    /// Returns the registry's path for a schema.
     ///
     /// A record does not name its context. The lookup therefore asks for the topic's subject in any context, and the
     /// registry rejects it if the id refers to different schemas.
-    fn route<'a>(&self, record: &RecordView<'a>, part: Part) -> Option<(String, Framing<'a>)> {
-        self.registry.as_ref()?;
-        let framing = framing(record, part)?;
-        let by = if let SchemaId::Number(_) = framing.id { "ids" } else { "guids" };
-        let subject = part.subject(&self.topic);
-        Some((format!("/schemas/{by}/{}?withReferenced=true&subject=:*:{subject}", framing.id), framing))
+    fn route(&self, (part, id): SchemaKey) -> String {
+        let by = if let SchemaId::Number(_) = id { "ids" } else { "guids" };
+        format!("/schemas/{by}/{id}?withReferenced=true&subject=:*:{}", part.subject(&self.topic))
     }
 
-    fn schema(&mut self, route: String) -> Option<&Schema> {
-        if !self.parsed.contains_key(&route) {
-            let reply = self.known.get(&route)?.clone()?;
+    fn schema(&mut self, key: SchemaKey) -> Option<&Schema> {
+        if !self.parsed.contains_key(&key) {
+            let reply = self.known.get(&key)?.clone()?;
             // The schemas of a key and a value must not displace each other.
             if self.parsed.len() >= Part::BOTH.len() && self.parsed_text_bytes > PARSED_TEXT_BYTES_MAX {
                 self.release();
@@ -265,9 +271,9 @@ impl Decoder {
             self.parsed_text_bytes += reply.as_ref().map_or(0, |reply| reply.body.len());
             let schema = reply.and_then(|reply| schema_of(&reply));
             let schema = schema.unwrap_or_else(|why| Schema { id: Value::Null, context: None, parsed: Err(why) });
-            self.parsed.insert(route.clone(), schema);
+            self.parsed.insert(key, schema);
         }
-        self.parsed.get(&route)
+        self.parsed.get(&key)
     }
 
     fn is_full(&self) -> bool {
@@ -355,8 +361,8 @@ mod tests {
         // The attributes, two deltas, a null key, a value of six bytes, and no headers.
         let body = [0, 0, 0, 1, 12, 0, 0, 0, 0, id, b'7', 0];
         let record = RecordView::parse_body(&body, body.len() + 1).unwrap();
-        let (route, _) = decoder.route(&record, Part::Value).unwrap();
-        decoder.known.insert(route, Some(reply));
+        let (key, _) = decoder.key(&record, Part::Value).unwrap();
+        decoder.known.insert(key, Some(reply));
         decoder.decode(&record, Part::Value, Extent::ALL).unwrap().text.ok().map(|decoded| decoded.text)
     }
 

@@ -2,9 +2,8 @@
 
 use super::batches::{Readable, Stored};
 use super::decoder::{Decoded, Decoder, Part};
+use super::shown::{self, Object, Shown};
 use crate::http::serializer::Subjects;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use ottla_base::json::values_in;
 use ottla_base::work_memory::{Denied, Reservation};
 use ottla_record::batch::RecordView;
@@ -102,48 +101,41 @@ impl Exact {
     }
 }
 
-/// Returns `[size, text]`, and its approximate memory use. The size is that of the record's bytes and decoded JSON. The
-/// text is the record as JSON, which takes far less memory than a tree of values. It is `null` if building it would
-/// take more than `bytes_max`.
+/// Returns the record as JSON, or without any if building it would take more than `bytes_max`.
 pub(super) fn show(
     decoder: &mut Decoder,
     subjects: &Subjects,
     stored: &Stored<'_>,
     bytes_max: usize,
-) -> Readable<(Value, usize)> {
+) -> Readable<Shown> {
     let record = &stored.record;
     let mut size = record.size_in_bytes;
     if size + OVERHEAD_BYTES * (3 + 2 * record.headers().count()) > bytes_max {
-        return Ok((json!([size, null]), 0));
+        return Ok(Shown { offset: stored.offset, json: String::new(), size, weight: 0 });
     }
-    let [key, value] = [Part::Key, Part::Value].map(|part| {
-        let bytes = part.of(record)?;
-        let field = match (decoder.decode(record, part, Extent::Complete(bytes_max)), subjects.get(&part)) {
-            (None, Some(subject)) => {
-                json!({ "base64": STANDARD.encode(bytes), "decode_error": without_schema(record, part, subject) })
-            }
-            (decoded, _) => field(bytes, decoded),
-        };
-        size += field["json"].as_str().map_or(0, str::len);
-        Some(field)
+    let json = shown::object(OVERHEAD_BYTES + size * 4 / 3, |shown| {
+        shown.value("partition", stored.partition);
+        shown.value("offset", stored.offset);
+        shown.value("timestamp", stored.timestamp);
+        for part in Part::BOTH {
+            shown.object(part.name(), part.of(record), |shown, bytes| {
+                shown.base64("base64", bytes);
+                match (decoder.decode(record, part, Extent::Complete(bytes_max)), subjects.get(&part)) {
+                    (None, Some(subject)) => shown.value("decode_error", without_schema(record, part, subject)),
+                    (decoded, _) => size += add_json(shown, bytes, decoded),
+                }
+            });
+        }
+        shown.objects("headers", record.headers(), |shown, (name, value)| {
+            shown.value("name", String::from_utf8_lossy(name));
+            shown.object("value", value, |shown, bytes| shown.base64("base64", bytes));
+        });
     });
     // Only a lasting reason becomes a `decode_error`.
     if decoder.denied.take() == Some(Denied::Busy) {
         return Err(Denied::Busy.into());
     }
-    let headers = record.headers().map(|(name, value)| {
-        let value = value.map(|bytes| json!({ "base64": STANDARD.encode(bytes) }));
-        json!({ "name": String::from_utf8_lossy(name), "value": value })
-    });
-    let mut shown = json!({ "partition": stored.partition, "offset": stored.offset, "timestamp": stored.timestamp });
-    // The macro would copy these.
-    shown["key"] = key.into();
-    shown["value"] = value.into();
-    shown["headers"] = headers.collect();
-    let mut text = shown.to_string();
-    text.shrink_to_fit();
-    let weight = text.len() + 2 * OVERHEAD_BYTES;
-    Ok((Value::Array(vec![size.into(), text.into()]), weight))
+    Ok(Shown { offset: stored.offset, weight: json.len() + 2 * OVERHEAD_BYTES, json, size })
 }
 
 /// Explains why the topic's consumers could not deserialize a key or value. As plain JSON or text it would equal the
@@ -156,28 +148,26 @@ fn without_schema(record: &RecordView<'_>, part: Part, subject: &str) -> String 
     format!("{problem}. Write it with a serializer that uses this schema registry, or read it as text or bytes")
 }
 
-/// The JSON travels as a string, so that a client's parser of the response cannot round its numbers.
-fn field(bytes: &[u8], decoded: Option<Decoded>) -> Value {
-    let mut shown = json!({ "base64": STANDARD.encode(bytes) });
+/// Returns the length of the JSON. It travels as a string, so that a client's parser of the response cannot round its
+/// numbers.
+fn add_json(shown: &mut Object<'_>, bytes: &[u8], decoded: Option<Decoded>) -> usize {
     let Some(Decoded { id, text, .. }) = decoded else {
-        if let Some(json) = document(bytes) {
-            shown["json"] = json.into();
-        }
-        return shown;
+        return document(bytes).inspect(|json| shown.value("json", *json)).map_or(0, str::len);
     };
+    let length = text.as_ref().map_or(0, |decoded| decoded.text.len());
     match text {
         Ok(decoded) => {
             if let Some(why) = decoded.inexact {
-                shown["inexact"] = why.to_string().into();
+                shown.value("inexact", why.to_string());
             }
-            shown["json"] = decoded.text.into();
+            shown.value("json", decoded.text);
         }
-        Err(why) => shown["decode_error"] = why.to_string().into(),
+        Err(why) => shown.value("decode_error", why.to_string()),
     }
     if !id.is_null() {
-        shown["schema_id"] = id;
+        shown.value("schema_id", id);
     }
-    shown
+    length
 }
 
 /// Returns the bytes if they are a JSON object or array. Other JSON is left as text, because the key `123` is far more

@@ -36,6 +36,7 @@ mod records;
 mod rows;
 mod scan;
 mod schemas;
+mod shown;
 mod sizes;
 mod topics;
 mod transactions;
@@ -88,7 +89,11 @@ impl Ui {
         caller: oneshot::Sender<()>,
     ) -> HttpResult<Bytes> {
         let mut lease = self.allowances.lease(caller);
-        let text = self.run(user, query, body, &mut lease).await?.to_string();
+        let text = match query {
+            "records" => records::list(&self.node, user, body, &mut lease).await?,
+            "record" => records::one(&self.node, user, body, &mut lease).await?,
+            _ => self.run(user, query, body, &mut lease).await?.to_string(),
+        };
         Ok(lease.into_body(text))
     }
 
@@ -112,8 +117,6 @@ impl Ui {
             "topic" => topics::describe(node, user, body).await,
             "deleted" => deleted::list(node, user, body).await,
             "consumers" => groups::of_topic(node, user, body).await,
-            "records" => records::list(node, user, body, lease).await,
-            "record" => records::one(node, user, body, lease).await,
             "groups" => groups::list(node, user, body).await,
             "group" => groups::describe(node, user, body, &self.history).await,
             "rebalances" => groups::rebalances(node, user, body).await,

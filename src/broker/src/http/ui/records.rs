@@ -9,7 +9,7 @@ use super::content::{Content, Truncation};
 use super::decoder::{Decoder, Part};
 use super::filter::Filter;
 use super::scan::{Cursor, Direction, Scan};
-use super::{fan_out, topics};
+use super::{fan_out, shown, topics};
 use crate::admin_client::ask_within;
 use crate::admin_client::offsets::{self, OffsetSpec};
 use crate::http::fields::invalid;
@@ -111,7 +111,7 @@ pub(super) fn failure(topic: &TopicImage, scan: &Scan) -> Option<String> {
     scan.failure.as_ref().map(|(index, why)| format!("{}-{index} cannot be read: {why}", topic.name))
 }
 
-pub(super) async fn list(node: &Arc<Node>, user: &User, body: Value, lease: &mut Lease<'_>) -> HttpResult {
+pub(super) async fn list(node: &Arc<Node>, user: &User, body: Value, lease: &mut Lease<'_>) -> HttpResult<String> {
     let fields = Fields::parse(body, &["topic", "partition", "from", "until", "search", "filter", "limit", "whole"])?;
     let topic = topics::find(node, user, &fields, Operation::Read)?;
     let allowed = r#""earliest", "latest", {"offset":N}, {"time":MS}, {"cursor":{…}} or {"before":{…}}"#;
@@ -152,16 +152,19 @@ pub(super) async fn list(node: &Arc<Node>, user: &User, body: Value, lease: &mut
     };
     let scanned: i64 = newer.values().zip(older.values()).map(|(newer, older)| newer.at - older.at).sum();
     let ends: Offsets = begun.iter().map(|(index, it)| (*index, it.end)).collect();
-    let unavailable: Vec<_> = indexes.iter().filter(|index| !is_readable(index)).collect();
-    let mut page = json!({
-        "before": offsets(older), "cursor": offsets(newer), "ends": ends, "scanned": scanned,
-        "older": left(older, Direction::Older), "newer": left(newer, Direction::Newer),
-        "more": left(newer, Direction::Newer) > 0, "unavailable": unavailable, "failure": failure(&topic, &scan),
-        "with_subject": with_subject,
-    });
-    // The macro would copy the records.
-    page["records"] = records.into();
-    Ok(page)
+    Ok(shown::object(0, |page| {
+        page.value("before", json!(offsets(older)));
+        page.value("cursor", json!(offsets(newer)));
+        page.value("ends", json!(ends));
+        page.value("scanned", scanned);
+        page.value("older", left(older, Direction::Older));
+        page.value("newer", left(newer, Direction::Newer));
+        page.value("more", left(newer, Direction::Newer) > 0);
+        page.value("unavailable", Value::from_iter(indexes.iter().copied().filter(|index| !is_readable(index))));
+        page.value("failure", failure(&topic, &scan));
+        page.value("with_subject", with_subject);
+        page.texts("records", records);
+    }))
 }
 
 /// Returns whether a seed of this topic would encode its `key` or `value`, so that an export must give their other data
@@ -173,7 +176,7 @@ async fn with_subject(node: &Arc<Node>, topic: &str) -> Vec<&'static str> {
     parts.map(Part::name).collect()
 }
 
-pub(super) async fn one(node: &Arc<Node>, user: &User, body: Value, lease: &mut Lease<'_>) -> HttpResult {
+pub(super) async fn one(node: &Arc<Node>, user: &User, body: Value, lease: &mut Lease<'_>) -> HttpResult<String> {
     let fields = Fields::parse(body, &["topic", "partition", "offset"])?;
     let topic = topics::find(node, user, &fields, Operation::Read)?;
     let index = fields.required_index("partition")?;
@@ -186,7 +189,7 @@ pub(super) async fn one(node: &Arc<Node>, user: &User, body: Value, lease: &mut 
         let why = failure(&topic, &scan).unwrap_or_else(|| format!("{}-{index} cannot be read", topic.name));
         return Err(Rejection::unavailable(why));
     }
-    let found = scan.finish().pop().filter(|record| record["offset"] == offset);
+    let found = scan.finish().pop().filter(|record| record.offset == offset).map(|record| record.json);
     found.ok_or_else(|| Rejection::missing(format!("{}-{index} has no record at offset {offset}", topic.name)))
 }
 

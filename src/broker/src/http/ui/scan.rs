@@ -10,10 +10,10 @@
 use super::allowance::Allowance;
 use super::batches::{Copied, DECOMPRESSED_BYTES_MAX, Readable, Stored, Unreadable, batches};
 use super::content::Content;
+use super::shown::Shown;
 use ottla_base::work_memory::{self, Reservation};
 use ottla_net::time::Instant;
 use ottla_protocol::messages::fetch_response::PartitionData;
-use serde_json::Value;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
@@ -106,21 +106,22 @@ type SortKey = (i64, i64, i64);
 #[derive(Debug)]
 struct Found {
     partition: i32,
-    offset: i64,
-    record: Value,
-    weight: usize,
+    record: Shown,
 }
 
-/// The time for one partition in one round. It is checked after each record, because decoding one can be slow.
-struct Timer {
+/// The limits of one walk through a partition. They are checked after each record, because decoding one can be slow.
+struct Turn {
     share: Duration,
     /// The end of the query.
     deadline: Instant,
     /// The end of the share, which begins with the first check. Skipping to the cursor does not count.
     until: Option<Instant>,
+    /// In a first turn, the fraction of the response at which the walk is paused for the other partitions.
+    fill_max: Option<f64>,
+    is_paused: bool,
 }
 
-impl Timer {
+impl Turn {
     fn is_over(&mut self) -> bool {
         let now = Instant::now();
         now >= self.deadline.min(*self.until.get_or_insert(now + self.share))
@@ -232,7 +233,7 @@ impl Scan {
     }
 
     /// Returns the records, oldest first. Those that another partition may still precede are left to the next query.
-    pub(super) fn finish(&mut self) -> Vec<Value> {
+    pub(super) fn finish(&mut self) -> Vec<Shown> {
         let floor = self.unfinished().filter_map(|(frontier, rank, _)| Some((frontier?, rank, i64::MAX))).min();
         while self.found.last_key_value().zip(floor).is_some_and(|((last, _), floor)| *last > floor) {
             self.discard_last_and_rewind();
@@ -246,6 +247,9 @@ impl Scan {
 
     /// Scans the responses for the partitions in `asked`. Each gets an equal share of `time`, and none is started after
     /// `deadline`. Returns false if no partition returned records or an error.
+    ///
+    /// Towards newer records and without a selection, each partition first fills only its share of the response, and
+    /// continues after the others. Otherwise the first would fill all of it, with records that the others then displace.
     pub(super) fn consume(
         &mut self,
         asked: &[i32],
@@ -253,24 +257,27 @@ impl Scan {
         time: Duration,
         deadline: Instant,
     ) -> bool {
-        let mut fetched: BTreeMap<_, _> = fetched.into_iter().map(|it| (it.partition_index, it)).collect();
+        let fetched: BTreeMap<_, _> = fetched.into_iter().map(|it| (it.partition_index, it)).collect();
         let share = time / asked.len().max(1) as u32;
+        let is_shared = asked.len() > 1 && self.content.selects_all() && self.found.is_empty();
         let mut has_moved = false;
-        for index in asked {
-            if has_moved && Instant::now() >= deadline {
-                break;
-            } else if self.cursor(*index).is_done {
+        let mut turns = asked.to_vec();
+        for at in 0.. {
+            let Some(&index) = turns.get(at).filter(|_| !has_moved || Instant::now() < deadline) else { break };
+            if self.cursor(index).is_done {
                 has_moved = true;
                 continue;
             }
-            let data = fetched.remove(index).filter(|data| data.error_code == 0);
-            let walked = data.and_then(|data| {
-                let walked = self.walk(&data, &mut Timer { share, deadline, until: None });
-                walked.map_err(|why| self.fail(*index, why)).ok()
-            });
-            let cursor = self.cursor(*index);
+            let is_first = at < asked.len();
+            let fill_max = (is_shared && is_first).then(|| (at + 1) as f64 / asked.len() as f64);
+            let mut turn = Turn { share, deadline, until: None, fill_max, is_paused: false };
+            let data = fetched.get(&index).filter(|data| data.error_code == 0);
+            let walked = data.and_then(|data| self.walk(data, &mut turn).map_err(|why| self.fail(index, why)).ok());
+            turns.extend(walked.filter(|_| turn.is_paused).map(|_| index));
+            let cursor = self.cursor(index);
             cursor.has_failed = walked.is_none();
-            cursor.needs_larger_fetch |= walked == Some(false);
+            // A paused walk may have ended with the last record of its response.
+            cursor.needs_larger_fetch |= walked == Some(false) && is_first;
             has_moved |= walked != Some(false);
         }
         self.content.decoder.release();
@@ -291,15 +298,15 @@ impl Scan {
     }
 
     /// Scans a fetch response, and looks up the schemas that its records need. Returns whether it had anything to scan.
-    fn walk(&mut self, data: &PartitionData, timer: &mut Timer) -> Readable<bool> {
+    fn walk(&mut self, data: &PartitionData, turn: &mut Turn) -> Readable<bool> {
         let mut attempt = Attempt::First;
         loop {
             let walked = work_memory::for_request(|| match self.direction {
-                Direction::Newer => self.walk_forward(data, timer),
-                Direction::Older => self.walk_back(data, timer, attempt),
+                Direction::Newer => self.walk_forward(data, turn),
+                Direction::Older => self.walk_back(data, turn, attempt),
             });
             // A walk that has failed may have noted schemas too, which must not precede those of the next partition.
-            let has_looked_up = self.content.decoder.look_up(timer.deadline);
+            let has_looked_up = self.content.decoder.look_up(turn.deadline);
             let has_moved = walked??;
             if !has_looked_up {
                 return Ok(has_moved);
@@ -310,7 +317,7 @@ impl Scan {
 
     /// Scans towards newer records, up to one with an unknown schema. Returns whether the cursor has advanced. A
     /// `read_committed` fetch ends at the last stable offset, so the cursor stays on its side of it between attempts.
-    fn walk_forward(&mut self, data: &PartitionData, timer: &mut Timer) -> Readable<bool> {
+    fn walk_forward(&mut self, data: &PartitionData, turn: &mut Turn) -> Readable<bool> {
         let index = data.partition_index;
         let before = *self.cursor(index);
         let mut bytes = 0;
@@ -336,7 +343,13 @@ impl Scan {
                 cursor.at = stored.offset + 1;
                 let is_last = cursor.at == before.end;
                 let is_rejected = is_selected && !self.offer(rank, stored)?;
-                Ok(if is_last || is_rejected || timer.is_over() { Break(()) } else { Continue(()) })
+                if is_last || is_rejected || turn.is_over() {
+                    return Ok(Break(()));
+                }
+                let is_first = stored.offset == before.at;
+                turn.is_paused =
+                    turn.fill_max.is_some_and(|max| self.fill() >= max || (is_first && self.ends_with(index)));
+                Ok(if turn.is_paused { Break(()) } else { Continue(()) })
             })?;
             if flow.is_break() || unscanned > 0 {
                 return Ok(true);
@@ -352,7 +365,7 @@ impl Scan {
     }
 
     /// Scans towards older records. Returns whether the response contained a batch.
-    fn walk_back(&mut self, data: &PartitionData, timer: &mut Timer, attempt: Attempt) -> Readable<bool> {
+    fn walk_back(&mut self, data: &PartitionData, turn: &mut Turn, attempt: Attempt) -> Readable<bool> {
         let index = data.partition_index;
         let before = *self.cursor(index);
         let from = before.fetch_offset(Direction::Older);
@@ -388,7 +401,7 @@ impl Scan {
         if self.keep_known(index, &mut window, attempt)? {
             let is_light = bytes < WINDOW_BYTES || first_offset >= before.at;
             self.cursor(index).span = if is_light { before.span.saturating_mul(4) } else { before.span };
-            self.take_window(index, &window, timer)?;
+            self.take_window(index, &window, turn)?;
         }
         Ok(true)
     }
@@ -415,7 +428,7 @@ impl Scan {
     }
 
     /// Scans backwards from the cursor, until time runs out or the response is full.
-    fn take_window(&mut self, index: i32, window: &Window, timer: &mut Timer) -> Readable<()> {
+    fn take_window(&mut self, index: i32, window: &Window, turn: &mut Turn) -> Readable<()> {
         let mut lowest = window.lowest;
         let mut selected = Vec::new();
         let mut oldest = None;
@@ -425,7 +438,7 @@ impl Scan {
             if self.content.selects(&stored)? {
                 selected.push((stored.timestamp, stored));
             }
-            if selected.len() == self.limit || (!self.content.selects_all() && timer.is_over()) {
+            if selected.len() == self.limit || (!self.content.selects_all() && turn.is_over()) {
                 lowest = copied.offset;
                 break;
             }
@@ -439,7 +452,7 @@ impl Scan {
             let cursor = self.cursor(index);
             let rank = cursor.reach(Direction::Older.rank(time));
             cursor.at = stored.offset;
-            if !self.offer(rank, &stored)? || Instant::now() >= timer.deadline {
+            if !self.offer(rank, &stored)? || Instant::now() >= turn.deadline {
                 return Ok(());
             }
         }
@@ -451,6 +464,16 @@ impl Scan {
         Ok(())
     }
 
+    /// Returns the fraction of the response that is full.
+    fn fill(&self) -> f64 {
+        (self.found.len() as f64 / self.limit as f64).max(self.weight as f64 / self.weight_max as f64)
+    }
+
+    /// Whether this partition has the last of several records. If that is its first one, it may not be needed at all.
+    fn ends_with(&self, index: i32) -> bool {
+        self.found.len() > 1 && self.found.last_key_value().is_some_and(|(_, last)| last.partition == index)
+    }
+
     /// Adds a record that its cursor has just passed. Returns whether the partition may contribute more.
     fn offer(&mut self, rank: i64, stored: &Stored<'_>) -> Readable<bool> {
         let Stored { partition, offset, .. } = *stored;
@@ -459,9 +482,9 @@ impl Scan {
             self.stop_at(partition, offset);
             return Ok(false);
         }
-        let (record, weight) = self.content.show(stored).inspect_err(|_| self.stop_at(partition, offset))?;
-        self.found.insert(place, Found { partition, offset, record, weight });
-        self.weight += weight;
+        let record = self.content.show(stored).inspect_err(|_| self.stop_at(partition, offset))?;
+        self.weight += record.weight;
+        self.found.insert(place, Found { partition, record });
         self.cursor(partition).last_found = Some(rank);
         let weight_max = self.weight_max;
         let is_full = self.bound.is_some() || self.found.len() >= self.limit || self.weight > weight_max;
@@ -476,8 +499,8 @@ impl Scan {
 
     fn discard_last_and_rewind(&mut self) {
         if let Some((_, last)) = self.found.pop_last() {
-            self.weight -= last.weight;
-            self.stop_at(last.partition, last.offset);
+            self.weight -= last.record.weight;
+            self.stop_at(last.partition, last.record.offset);
         }
     }
 

@@ -63,7 +63,7 @@ async fn describe_last(node: &Arc<Node>, allowances: &Allowances, activity: &Val
     }
     let all = Arc::new(Selector { key: None, headers: Vec::new() });
     let read = Committed::read(node, allowances, &topic, &ranges, &all, Subjects::new()).await.ok()?;
-    let record: Value = serde_json::from_str(read.records.last().filter(|_| read.truncated.is_none())?).ok()?;
+    let record: Value = serde_json::from_str(read.records().next_back().filter(|_| read.truncated.is_none())?).ok()?;
     let headers = items(&record["headers"]);
     let heading = format!("offset {} of {}-{}:", record["offset"], topic.name, record["partition"]);
     (!headers.is_empty()).then(|| [vec![heading], header_lines(headers)].concat())

@@ -189,7 +189,7 @@ impl Reader<'_> {
         let unread = topic.partitions.keys().find(|index| !is_read(index));
         let has_all = self.progress.found == 0;
         self.progress.obstacle = unread.map(|index| format!("{}-{index} has no leader that responds", topic.name));
-        self.progress.add(read.records.len(), &read.skipped);
+        self.progress.add(read.records().len(), &read.skipped);
         self.next.extend(&read.reached);
         self.note_activity(topic, &ranges, &read.reached);
         let is_enough = if self.query.count == 0 { unread.is_none() } else { self.progress.found >= self.query.count };
