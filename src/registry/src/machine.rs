@@ -202,6 +202,9 @@ impl StateMachine for Registry {
                 1
             }
             Route::Fixed(_) | Route::Config(_) | Route::Mode(_) => 1,
+            Route::Versions(ref subject) => {
+                1 + self.state.versions(&self.state.unaliased(subject), true).take(STEPS_LARGE).count()
+            }
             _ => STEPS_LARGE,
         }
     }
