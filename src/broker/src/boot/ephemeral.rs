@@ -11,9 +11,27 @@ use std::time::Duration;
 const ID_LENGTHS: RangeInclusive<usize> = 8..=32;
 const REMOVE_ATTEMPTS: usize = 50;
 const REMOVE_BACKOFF: Duration = Duration::from_millis(20);
+const REMOVING_THREADS_MAX: usize = 16;
+const DIRS_PER_THREAD_MIN: usize = 4;
 
 pub fn dir(id: &str) -> PathBuf {
     std::env::temp_dir().join(format!("ottla-{id}"))
+}
+
+/// Like [`remove`], but removes several partitions at once. A file system that discards freed blocks can make each
+/// directory wait for the disk. Precondition: the node has claimed `dir`, so no other user can replace it with a link.
+pub(super) fn remove_claimed(dir: &Path) {
+    let entries = std::fs::read_dir(dir).ok().filter(|_| !dir.is_symlink()).into_iter().flatten().flatten();
+    let dirs = Vec::from_iter(entries.filter(|it| it.file_type().is_ok_and(|it| it.is_dir())).map(|it| it.path()));
+    let shares = dirs.chunks(dirs.len().div_ceil(REMOVING_THREADS_MAX).max(DIRS_PER_THREAD_MIN));
+    std::thread::scope(|scope| {
+        for share in shares {
+            let removing = move || share.iter().for_each(|dir| _ = std::fs::remove_dir_all(dir));
+            _ = std::thread::Builder::new().name("remover".into()).spawn_scoped(scope, removing);
+        }
+    });
+    // This also removes whatever the threads have left.
+    remove(dir);
 }
 
 /// Removes the directory if it can. It retries for about a second, because a starting node may still be adding files,
@@ -48,6 +66,19 @@ pub fn parse_id(text: &str) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_claimed_directory_is_removed_without_following_links() {
+        let root = tempfile::tempdir().unwrap();
+        let [claimed, other, link] = ["claimed", "other", "link"].map(|name| root.path().join(name));
+        (0..20).for_each(|index| std::fs::create_dir_all(claimed.join(format!("t-{index}/inner"))).unwrap());
+        std::fs::create_dir_all(other.join("kept")).unwrap();
+        // Windows may not permit links.
+        _ = ottla_os::file::symlink(&other, &link).and(ottla_os::file::symlink(&other, &claimed.join("link")));
+        remove_claimed(&link);
+        remove_claimed(&claimed);
+        assert!(!claimed.exists() && other.join("kept").exists());
+    }
 
     #[test]
     fn an_id_names_no_directory_whose_data_are_kept() {

@@ -187,7 +187,7 @@ impl RunningNode {
             self.node.replicas.shut_down(epoch);
         }
         if let Some(dir) = &self.ephemeral {
-            super::ephemeral::remove(dir);
+            super::ephemeral::remove_claimed(dir);
         }
         info!(target: "kafka.server.BrokerServer", "[BrokerServer id={id}] shut down completed");
         Ok(())
