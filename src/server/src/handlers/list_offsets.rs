@@ -33,7 +33,7 @@ use ottla_record::batch::{BatchError, BatchHeader, MAX_DECOMPRESSED_BYTES, Recor
 use ottla_record::compression::CompressionType;
 use ottla_replication::partition::ReadBound;
 use ottla_storage::log::{LogSnapshot, ReadError, TimestampAndOffset};
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -56,16 +56,17 @@ async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOff
     if context.version() >= 4 && ages::is_query(&request) {
         return Box::pin(ages::handle(&context, &request)).await;
     }
-    let repeated = repeated_partitions(&request);
+    let numbers = topic_numbers(&request);
+    let repeated = repeated_partitions(&request, &numbers);
     let mut rejected = BTreeSet::new();
     let mut response = ListOffsetsResponse::default();
     let mut searches = Vec::new();
     let is_isolation_known = (0..=1).contains(&request.isolation_level);
-    for topic in request.topics.iter().filter(|t| !t.partitions.is_empty()) {
+    for (topic, number) in request.topics.iter().zip(numbers).filter(|(it, _)| !it.partitions.is_empty()) {
         let allowed = context.authorize(Operation::Describe, Resource::Topic(&topic.name));
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for p in &topic.partitions {
-            let partition = (topic.name.as_str(), p.partition_index);
+            let partition = (number, p.partition_index);
             let found =
                 match allowed.and_then(|()| context.injected(FaultTarget::Partition(&topic.name, p.partition_index))) {
                     Err(error) => Err(error),
@@ -100,12 +101,19 @@ async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOff
     response
 }
 
-/// Returns the partitions that occur more than once.
-fn repeated_partitions(request: &ListOffsetsRequest) -> BTreeSet<(&str, i32)> {
-    let mut seen = HashSet::with_capacity(request.topics.len());
-    let topics = request.topics.iter();
-    let asked = topics.flat_map(|topic| topic.partitions.iter().map(|it| (topic.name.as_str(), it.partition_index)));
-    asked.filter(|partition| !seen.insert(*partition)).collect()
+/// Gives entries with equal names the same number. A name can have 32 kB, too much to compare for each partition.
+fn topic_numbers(request: &ListOffsetsRequest) -> Vec<usize> {
+    let mut firsts = HashMap::with_capacity(request.topics.len());
+    request.topics.iter().enumerate().map(|(at, topic)| *firsts.entry(topic.name.as_str()).or_insert(at)).collect()
+}
+
+/// Returns the partitions that occur more than once, each with its topic's number.
+fn repeated_partitions(request: &ListOffsetsRequest, numbers: &[usize]) -> BTreeSet<(usize, i32)> {
+    let topics = request.topics.iter().zip(numbers);
+    let asked = topics.flat_map(|(topic, number)| topic.partitions.iter().map(|it| (*number, it.partition_index)));
+    let mut asked = Vec::from_iter(asked);
+    asked.sort_unstable();
+    asked.array_windows().filter(|[one, next]| one == next).map(|[one, _]| *one).collect()
 }
 
 /// A lookup that has to read records.
