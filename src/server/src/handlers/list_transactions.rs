@@ -1,8 +1,8 @@
 //! ListTransactions (key 66), versions 0–2 (KIP-664): the transactional ids that this node coordinates.
 //!
 //! Behaviour
-//! - Runs one at a time, because there may be millions of ids, and a costly pattern. For either, another thread takes over
-//!   the worker's tasks.
+//! - Runs one at a time, because there may be millions of ids, and a costly pattern. With many ids or a pattern,
+//!   another thread takes over the worker's tasks.
 //! Versions
 //! - 1: only what began longer ago than a duration. 2: a pattern for the ids.
 
@@ -17,6 +17,7 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::list_transactions_response::TransactionState;
 use ottla_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse, ProducerId, TransactionalId};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use tokio::sync::Semaphore;
 
 typed_api!(#[frequent] "ListTransactions", 0..=2, ListTransactionsRequest, handle; Describe TransactionalId);
@@ -24,13 +25,13 @@ typed_api!(#[frequent] "ListTransactions", 0..=2, ListTransactionsRequest, handl
 static TURN: Semaphore = Semaphore::const_new(1);
 
 async fn handle(context: RequestContext, request: ListTransactionsRequest) -> EncodedList {
-    let _turn = TURN.acquire().await;
     list(&context, &request).await.unwrap_or_else(|error| {
         EncodedList::new(&context, &ListTransactionsResponse::default().with_error_code(error.code()))
     })
 }
 
 async fn list(context: &RequestContext, request: &ListTransactionsRequest) -> Result<EncodedList, KafkaError> {
+    let turn = Arc::new(TURN.acquire().await);
     let (states, unknown, producers) = run(request.state_filters.len() + request.producer_id_filters.len(), || {
         let mut states = BTreeSet::new();
         let distinct = request.state_filters.iter().filter(|name| states.insert(name.to_string()));
@@ -39,7 +40,10 @@ async fn list(context: &RequestContext, request: &ListTransactionsRequest) -> Re
     });
     let now_ms = context.node().data_time().wall_ms;
     let duration_filter = request.duration_filter;
+    // A shard's read continues if the connection closes, so it keeps the turn too.
+    let reading = Arc::clone(&turn);
     let listing = context.node().transactions.list(move |transaction| {
+        let _turn = &reading;
         let age_ms = now_ms.saturating_sub(transaction.start_ms);
         (producers.is_empty() || producers.contains(&transaction.producer.id))
             && (states.is_empty() || states.contains(transaction.state.name()))

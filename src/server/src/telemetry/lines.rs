@@ -28,11 +28,13 @@ thread_local! {
     static BATCH: Cell<Batch> = const { Cell::new(Batch::None) };
 }
 
-/// Whether a thread is in [`Lines::batched`], and has queued lines there without waking the writer.
+/// A thread's state in [`Lines::batched`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Batch {
+    /// The thread is in no batch, so each line wakes the writer.
     None,
     Empty,
+    /// The batch has queued lines, for which the writer has not been woken.
     Unannounced,
 }
 
