@@ -85,6 +85,20 @@ fn newer_pages_merge_partitions_by_time_however_unevenly_they_contribute() {
 }
 
 #[test]
+fn a_large_record_does_not_shrink_the_pages_before_it() {
+    let node = Controlled::with(&[]);
+    let mut client = node.broker.connect();
+    let settings = [("retention.ms", "-1"), ("compression.type", "zstd"), ("max.message.bytes", "9000000")];
+    create(&mut client, "t", 4, &settings);
+    write(&mut client, 0, 0..100);
+    let large = build(|b| _ = b.append_kv(200, None, Some(&vec![b'x'; 5 << 20])));
+    assert_eq!(produce_to(&mut client, "t", 1, large).error_code, 0);
+    (2..4).for_each(|partition| write(&mut client, partition, [300]));
+    let page = node.ask("records", json!({ "topic": "t", "from": "earliest", "limit": 80, "whole": true }));
+    assert_eq!(places(&page), Vec::from_iter((0..80).map(|offset| (0, offset))));
+}
+
+#[test]
 fn pages_have_each_record_once_with_times_out_of_order_gaps_and_transactions() {
     let node = Controlled::with(&[]);
     let mut client = node.broker.connect();

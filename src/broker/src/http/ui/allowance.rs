@@ -103,7 +103,7 @@ impl Allowance {
         self.bytes / 8
     }
 
-    /// The limit of a response, and of a field in it. Each is in memory as Base64 and decoded, as a value and as text.
+    /// The limit of a response, and of a field in it. Each is in memory several times: as Base64, decoded, and escaped.
     pub(crate) fn shown_bytes_max(self) -> usize {
         self.bytes / 16
     }

@@ -181,7 +181,7 @@ pub(super) struct Scan {
     limit: usize,
     found: BTreeMap<SortKey, Found>,
     weight: usize,
-    /// The sort key of the last record, once the response is full.
+    /// No later record can be added: this is the last one of a full response, or the first that was too large for it.
     bound: Option<SortKey>,
 }
 
@@ -245,7 +245,7 @@ impl Scan {
         records
     }
 
-    /// Scans the responses for the partitions in `asked`. Each gets an equal share of `time`, and none is started after
+    /// Scans the responses for the partitions in `asked`. Each turn gets an equal share of `time`, and none is started after
     /// `deadline`. Returns false if no partition returned records or an error.
     ///
     /// Towards newer records and without a selection, each partition first fills only its share of the response, and
@@ -469,7 +469,7 @@ impl Scan {
         (self.found.len() as f64 / self.limit as f64).max(self.weight as f64 / self.weight_max as f64)
     }
 
-    /// Whether this partition has the last of several records. If that is its first one, it may not be needed at all.
+    /// Whether the response has several records, and the last is from this partition. Other partitions may displace that.
     fn ends_with(&self, index: i32) -> bool {
         self.found.len() > 1 && self.found.last_key_value().is_some_and(|(_, last)| last.partition == index)
     }
@@ -486,13 +486,12 @@ impl Scan {
         self.weight += record.weight;
         self.found.insert(place, Found { partition, record });
         self.cursor(partition).last_found = Some(rank);
-        let weight_max = self.weight_max;
-        let is_full = self.bound.is_some() || self.found.len() >= self.limit || self.weight > weight_max;
-        while self.found.len() > self.limit || (self.weight > weight_max && self.found.len() > 1) {
-            self.discard_last_and_rewind();
-        }
-        if is_full {
+        while self.found.len() >= self.limit || self.weight > self.weight_max {
             self.bound = self.found.last_key_value().map(|(place, _)| *place);
+            if self.found.len() <= 1 || (self.found.len() <= self.limit && self.weight <= self.weight_max) {
+                break;
+            }
+            self.discard_last_and_rewind();
         }
         Ok(!self.cursor(partition).is_done)
     }
