@@ -64,7 +64,15 @@ impl Writer<'_> {
         // The next batches are built while one is written. Dropping the receiver ends that.
         let (sender, mut batches) = mpsc::channel(QUEUED_BATCHES_MAX);
         let building = tokio::task::spawn_blocking(move || {
-            let mut send = |index, batch| sender.blocking_send((index, batch)).map_err(io::Error::other);
+            let mut send = |index, batch: Bytes| {
+                let is_large = batch.len() > batcher.bytes_max;
+                sender.blocking_send((index, batch)).map_err(io::Error::other)?;
+                if is_large {
+                    // Each copy of a large record costs memory, so no other is built while this one is queued.
+                    drop(tokio::runtime::Handle::current().block_on(sender.reserve()));
+                }
+                Ok(())
+            };
             batcher.build(&records, count, &mut send)
         });
         while let Some((index, batch)) = batches.recv().await {

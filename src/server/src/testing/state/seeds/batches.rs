@@ -11,7 +11,7 @@ use ottla_seed_files::records::bytes_at_most;
 use std::io;
 use std::ops::Range;
 
-/// The size of all open batches.
+/// The limit of the bytes in all open batches. Their buffers can have twice that capacity.
 const OPEN_BYTES_MAX: usize = 16 << 20;
 
 /// Receives a partition and its next batch.
@@ -51,7 +51,12 @@ impl Batcher {
         // Each partition has its open batch, and the sequence number of its next record.
         let mut open = vec![(BatchBuilder::new(0), 0); partitions.len()];
         let mut close = |index: usize, batch: &mut BatchBuilder| {
-            if batch.is_empty() { Ok(()) } else { sink(index, std::mem::take(batch).build()?) }
+            if batch.is_empty() {
+                return Ok(());
+            }
+            // The builder is freed before `sink` blocks.
+            let built = std::mem::take(batch).build()?;
+            sink(index, built)
         };
         let mut add = |record: &Entry<'_>| {
             let index = partition_of(record);
