@@ -10,8 +10,8 @@ orders of 12 fields in JSON and Avro. They also give the records' megabytes per 
 
 On two cores shared with Kafka 4.4.0, a release build copies 1 GB at 235 MB/s in 62 MiB. That is 1.38 times the rate of
 Kafka's tool, or 0.86 times its fetching alone. 18 MiB in 600 partitions take about 20 consecutive round trips.
-With `--mask` and its search, a CPU second copies 35 MB of text, 22 MB of JSON or 17 MB of Avro. With `--mask-all` it
-copies 86, 17 and 12 MB, and without masks 356, 201 and 148 MB.
+The trained release for Linux copies 72 MB of text, 47 MB of JSON or 31 MB of Avro in a CPU second with `--mask` and its
+search. With `--mask-all` it copies 141, 34 and 20 MB, and without masks 404, 240 and 235 MB.
 """
 
 import itertools
