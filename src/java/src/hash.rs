@@ -10,8 +10,7 @@ const DEFAULT_CAPACITY: usize = 16;
 
 /// `String.hashCode`, over UTF-16 code units.
 pub fn string_hash(text: &str) -> i32 {
-    let add = |hash: i32, unit: u16| hash.wrapping_mul(31).wrapping_add(unit.into());
-    if text.is_ascii() { text.bytes().map(u16::from).fold(0, add) } else { text.encode_utf16().fold(0, add) }
+    text.encode_utf16().fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)))
 }
 
 /// `Long.hashCode`.

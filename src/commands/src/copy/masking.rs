@@ -223,7 +223,7 @@ struct MaskedRun<'a> {
     originals: Run<'a>,
     masked: Run<'a>,
     window_bytes: Vec<usize>,
-    /// It has seen only these records.
+    /// The tally and the replaced values of this masker cover only this run.
     masker: Masker,
 }
 

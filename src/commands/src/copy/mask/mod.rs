@@ -230,7 +230,7 @@ impl Masker {
         let (originals, replaced) = (self.findings.originals.len(), self.replaced.len());
         match self.part(part, Place::Key, self.masks_key.then_some(KEY)) {
             Err(MaskError::Unreadable { .. }) if may_be_long => {
-                // What the schema has read in a number is no value of the record.
+                // The key is a number, so discard the values that the failed decoding has collected.
                 self.findings.originals.truncate(originals);
                 self.replaced.truncate(replaced);
                 self.tally.numeric_keys += 1;
