@@ -1,4 +1,4 @@
-//! Produces the copy counts and planning times in docs/run/balance.md. Times are printed but never asserted.
+//! Produces the copy counts and planning times for docs/run/balance.md. Times are printed but never asserted.
 //!
 //! `OTTLA_PLAN_REPLICAS=100000 cargo test --release -p ottla-commands --lib plan::tests::figures -- --nocapture`
 //!
