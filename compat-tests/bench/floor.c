@@ -3,6 +3,7 @@
 //     floor receive FILE    until the socket ends
 //     floor send FILE       until the file ends
 //     floor stream FILE     accepts a producer and then a consumer, and serves them until one disconnects
+//     floor respond         accepts a client, and responds to its requests until it disconnects
 //
 // `receive` and `send` print the number of bytes, and the CPU seconds that they took.
 #include <arpa/inet.h>
@@ -12,6 +13,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/param.h>
 #include <sys/sendfile.h>
 #include <sys/socket.h>
 #include <time.h>
@@ -83,6 +85,29 @@ static int stream(int file) {
     }
 }
 
+// A request begins with its own length and that of its response. The client has one request in flight.
+static int respond(void) {
+    static uint32_t request[FETCH_BYTES / sizeof(uint32_t)];
+    static char response[FETCH_BYTES];
+    // Untouched pages would all be the kernel's one page of zeros, which never leaves the cache.
+    memset(response, 1, sizeof response);
+    int peer = accept(STDIN_FILENO, NULL, NULL);
+    if (peer < 0) err(1, "accept");
+    for (ssize_t length; (length = recv(peer, request, sizeof request, 0)) != 0;) {
+        if (length < (ssize_t)(2 * sizeof *request)) errx(1, "received %zd bytes of a request", length);
+        size_t unread = sizeof *request + ntohl(request[0]) - length, unsent = ntohl(request[1]);
+        for (; unread > 0; unread -= length) {
+            if ((length = recv(peer, request, sizeof request, 0)) <= 0) err(1, "recv");
+        }
+        uint32_t head = htonl(unsent);
+        memcpy(response, &head, sizeof head);
+        for (unsent += sizeof head; unsent > 0; unsent -= length) {
+            if ((length = send(peer, response, MIN(unsent, sizeof response), 0)) < 0) err(1, "send");
+        }
+    }
+    return 0;
+}
+
 static double cpu_seconds(void) {
     struct timespec time;
     clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &time);
@@ -90,7 +115,8 @@ static double cpu_seconds(void) {
 }
 
 int main(int count, char **arguments) {
-    if (count != 3) errx(2, "floor receive|send|stream FILE");
+    if (count == 2 && strcmp(arguments[1], "respond") == 0) return respond();
+    if (count != 3) errx(2, "floor receive|send|stream FILE, or floor respond");
     int is_receiver = strcmp(arguments[1], "receive") == 0, is_stream = strcmp(arguments[1], "stream") == 0;
     int file = open(arguments[2], is_receiver || is_stream ? O_WRONLY | O_CREAT | O_EXCL : O_RDONLY, 0644);
     if (file < 0) err(1, "%s", arguments[2]);

@@ -73,17 +73,23 @@ def moved(verb: str, file: Path, size: int, client: Callable[[socket.socket, int
 @contextlib.contextmanager
 def stream_server() -> Iterator[tuple[str, int]]:
     """Provides the address and pid of floor.c. Its producer must connect before its consumer."""
-    with tempfile.TemporaryDirectory(prefix="ottla-bench-") as folder:
-        with socket.create_server(("127.0.0.1", 0)) as listener:
-            # Accepted sockets inherit the option.
-            listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            address = f"127.0.0.1:{listener.getsockname()[1]}"
-            server = subprocess.Popen([program(), "stream", Path(folder, "floor")], stdin=listener.fileno())
-        try:
-            yield address, server.pid
-        finally:
-            server.kill()
-            server.wait()
+    with tempfile.TemporaryDirectory(prefix="ottla-bench-") as folder, server("stream", f"{folder}/floor") as started:
+        yield started
+
+
+@contextlib.contextmanager
+def server(*arguments: str) -> Iterator[tuple[str, int]]:
+    """Runs floor.c on a listening socket, and provides its address and pid."""
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        # Accepted sockets inherit the option.
+        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        address = f"127.0.0.1:{listener.getsockname()[1]}"
+        running = subprocess.Popen([program(), *arguments], stdin=listener.fileno())
+    try:
+        yield address, running.pid
+    finally:
+        running.kill()
+        running.wait()
 
 
 @contextlib.contextmanager

@@ -2,6 +2,7 @@
 
 import http.client
 import json
+from collections import Counter
 from collections.abc import Collection, Iterator
 from typing import Any
 from urllib.parse import urlsplit
@@ -15,6 +16,9 @@ from .codec import Fields, codec, newest_version
 
 # An unknown topic or topic id, a missing leader, a coordinator that is not ready, and a transaction that is ending.
 NOT_READY = {3, 100, 5, 6, 14, 15, 16, 51}
+# What connections have exchanged. The bytes do not include the length in front of each message.
+Traffic = Counter[str]
+REQUESTS, REQUEST_BYTES, RESPONSE_BYTES = "requests", "request bytes", "response bytes"
 
 
 class Request:
@@ -65,7 +69,8 @@ def items(response: Any, path: str) -> list[Any]:
 
 
 class Connection:
-    def __init__(self, address: str) -> None:
+    def __init__(self, address: str, traffic: Traffic) -> None:
+        self.traffic = traffic
         self.sock = process.connect(address, PATIENCE_SECONDS)
         self.stream = self.sock.makefile("rb")
 
@@ -74,13 +79,19 @@ class Connection:
         self.sock.close()
 
     def send(self, request: Request) -> None:
-        self.sock.sendall(request.data)
+        self.send_frame(request.data)
+
+    def send_frame(self, data: bytes) -> None:
+        self.sock.sendall(data)
+        self.traffic[REQUESTS] += 1
+        self.traffic[REQUEST_BYTES] += len(data) - 4
 
     def receive(self) -> bytes:
         length = int.from_bytes(self.stream.read(4))
         data: bytes = self.stream.read(length)
         if not data or len(data) < length:
             raise ConnectionError("the node closed the connection")
+        self.traffic[RESPONSE_BYTES] += length
         return data
 
     def exchange(self, request: Request) -> bytes:

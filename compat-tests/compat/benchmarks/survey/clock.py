@@ -1,4 +1,4 @@
-"""Adds up the CPU time and wall time of the timed parts of a row's round."""
+"""Adds up the CPU time, wall time and traffic of the timed parts of a row's round."""
 
 import contextlib
 import time
@@ -8,6 +8,7 @@ from typing import TypeVar
 from compat import waiting
 from compat.benchmarks.rules import CPU, Round, Usage
 
+from .clients import Traffic
 from .servers import Server
 
 T = TypeVar("T")
@@ -20,13 +21,13 @@ class Clock:
     def __init__(self, server: Server, round_seconds: float) -> None:
         self.server, self.round_seconds = server, round_seconds
         self.cpu = self.wall = 0.0
-        self.operations = 0
+        self.operations, self.traffic = 0, Traffic()
         # A warm-up skips the waits for background work, so that it fits more operations.
         self.is_warming = False
 
     def round(self, step: Callable[[], object]) -> Round:
         """Repeats the step for the length of a round, and returns the seconds of one operation."""
-        self.cpu, self.wall, self.operations = 0, 0, 0
+        self.cpu, self.wall, self.operations, self.traffic = 0, 0, 0, Traffic()
         begin, compiled = time.monotonic(), self.server.compiler_seconds()
         step()
         while time.monotonic() - begin < self.round_seconds:
@@ -38,9 +39,10 @@ class Clock:
     @contextlib.contextmanager
     def operation(self, is_done: Callable[[], object] = lambda: True) -> Iterator[None]:
         """Times the block. Its CPU time includes the background work until `is_done` holds and the server is quiet."""
-        before, begin = self.cpu_when_quiet(), time.monotonic()
+        exchanged, before, begin = self.server.traffic.copy(), self.cpu_when_quiet(), time.monotonic()
         yield
         self.wall += time.monotonic() - begin
+        self.traffic += self.server.traffic - exchanged
         waiting.until("the operation has had its effect", is_done)
         self.cpu += self.cpu_when_quiet() - before
         self.operations += 1

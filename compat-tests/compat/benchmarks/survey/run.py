@@ -12,12 +12,13 @@ from pathlib import Path
 
 from compat import bench, summary
 from compat.benchmarks import rules
-from compat.benchmarks.results import KAFKA
+from compat.benchmarks.results import FLOOR, KAFKA, OTTLA
 from compat.benchmarks.rounds import Options, warm_up
 from compat.waiting import StepFailed
 
-from . import report
-from .clients import Connection, Request
+from . import baseline, report
+from .baseline import Baseline
+from .clients import Request
 from .clock import Clock
 from .report import FACTORS, Measurement
 from .rows import ROWS
@@ -27,7 +28,7 @@ from .stage import Row, Stage, Step
 # No row begins after this time, which leaves one of the 15 minutes for the last row and for stopping.
 BUDGET_SECONDS = 14 * 60
 # A round has this share of `--seconds`.
-ROUND_SHARE = 0.04
+ROUND_SHARE = 0.035
 # Kafka's warm-up gets this part of a row's share of the remaining time.
 WARMING_SHARE, WARMING_SECONDS_MAX = 0.6, 10
 # Seconds of requests that warm up what all APIs have in common.
@@ -41,6 +42,7 @@ ROW_FAILURES = (StepFailed, AssertionError, OSError, http.client.HTTPException)
 class Survey:
     options: Options
     seed: int
+    baseline: Baseline
     # How many measurements, each of one row at one size, have not begun.
     left: int
     begin: float = field(default_factory=time.monotonic)
@@ -66,7 +68,7 @@ class Survey:
         with contextlib.ExitStack() as held:
             servers = {side: held.enter_context(setup.started(binary)) for side, binary in sides}
             if KAFKA in servers:
-                with contextlib.closing(Connection(servers[KAFKA].address)) as connection:
+                with servers[KAFKA].connect() as connection:
                     request = Request("Metadata", Topics=[])
                     warm_up(lambda: connection.exchange(request), FIRST_WARMING_SECONDS * self.options.scale)
             yield servers
@@ -106,10 +108,18 @@ class Survey:
                 for side, clock, step in turns:
                     with blamed(side):
                         measurement.rounds[side].append(clock.round(step))
+                    if side == OTTLA:
+                        self.add_baseline(row, clock, measurement)
                 turns.reverse()
                 if time.monotonic() - begin > SHARES_MAX * share:
                     break
         return measurement
+
+    def add_baseline(self, row: Row, clock: Clock, measurement: Measurement) -> None:
+        """Directly follows a round of Ottla, because the speed of a machine can change within a second."""
+        measurement.reference.append(self.baseline.reference())
+        if not row.setup.is_ottla_only:
+            measurement.rounds.setdefault(FLOOR, []).append(self.baseline.floor(clock.traffic, clock.operations))
 
 
 def warm(clock: Clock, step: Step, seconds_max: float) -> list[rules.Round]:
@@ -141,12 +151,13 @@ def chosen(patterns: list[re.Pattern[str]]) -> list[Row]:
 def main(patterns: list[re.Pattern[str]], seed: int, options: Options) -> int:
     rows, load = chosen(patterns), os.getloadavg()[0]
     bench.allow_all_files()
-    survey = Survey(options, seed, len(rows) * len(FACTORS))
-    try:
-        for setup in dict.fromkeys(row.setup for row in rows):
-            survey.run(setup, [row for row in rows if row.setup == setup])
-    finally:
-        print(f"\n{report.tables(survey.measured)}")
+    with baseline.started() as started:
+        survey = Survey(options, seed, started, len(rows) * len(FACTORS))
+        try:
+            for setup in dict.fromkeys(row.setup for row in rows):
+                survey.run(setup, [row for row in rows if row.setup == setup])
+        finally:
+            print(f"\n{report.tables(survey.measured)}")
     minutes = (time.monotonic() - survey.begin) / 60
     print(f"Seed {seed}; {bench.circumstances(options.rounds, options.scale, minutes, load, 'rounds')}")
     return int(survey.outcome.close())

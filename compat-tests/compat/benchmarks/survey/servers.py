@@ -14,6 +14,8 @@ from compat.benchmarks import brokers
 from compat.harness import Cluster, Node, Process
 from compat.secured.stage import jaas
 
+from .clients import Connection, Traffic
+
 USER, PASSWORD, MECHANISM = "survey", "survey-secret", "SCRAM-SHA-512"
 # Each change of a group computes its assignment at once. Otherwise most heartbeats would skip that work.
 SETTINGS = brokers.SHORT_WAITS | {
@@ -40,6 +42,7 @@ class Server:
     registry_url: str = ""
     # What rows have created for each other, by its name and size.
     fixtures: dict[tuple[str, int], object] = field(default_factory=dict)
+    traffic: Traffic = field(default_factory=Traffic)
 
     @property
     def process(self) -> Process:
@@ -49,6 +52,9 @@ class Server:
     @property
     def address(self) -> str:
         return self.command.bootstrap if self.command else self.members[0].bootstrap
+
+    def connect(self, address: str = "") -> contextlib.closing[Connection]:
+        return contextlib.closing(Connection(address or self.address, self.traffic))
 
     def cpu_seconds(self) -> float:
         """Excludes JIT compilers. Includes the processes that have ended, such as a tool or a stopped node."""

@@ -75,7 +75,7 @@ class Stage(contextlib.ExitStack):
         return [self.name() for _ in range(self.size)]
 
     def connect(self, address: str = "") -> Connection:
-        return self.enter_context(contextlib.closing(Connection(address or self.server.address)))
+        return self.enter_context(self.server.connect(address))
 
     @cached_property
     def connection(self) -> Connection:

@@ -1,10 +1,9 @@
 """Requests about the cluster itself, whose cost should not depend on its topics."""
 
-import contextlib
 from typing import Any
 
 from .. import fixtures
-from ..clients import Connection, Request
+from ..clients import Request
 from ..servers import SINGLE
 from ..stage import Rows, Stage, Step
 
@@ -35,7 +34,7 @@ def connect(stage: Stage) -> Step:
         stage.connect().call(request)
 
     def greet() -> bytes:
-        with contextlib.closing(Connection(stage.server.address)) as connection:
+        with stage.server.connect() as connection:
             return connection.exchange(request)
 
     return stage.repeated_work(greet, lambda data: stage.checked(request, data))

@@ -1,10 +1,9 @@
 """Logins, users, ACLs and delegation tokens."""
 
-import contextlib
 import itertools
 
 from .. import fixtures, inputs, scram
-from ..clients import Connection, Request, items
+from ..clients import Request, items
 from ..codec import Fields
 from ..servers import SECURED, USER
 from ..stage import Rows, Stage, Step
@@ -31,7 +30,7 @@ def log_in(stage: Stage) -> Step:
     scram.many_users(stage)
 
     def once() -> None:
-        with contextlib.closing(Connection(stage.server.sasl_address)) as connection:
+        with stage.server.connect(stage.server.sasl_address) as connection:
             scram.log_in(connection, inputs.word(stage.dice))
 
     return stage.repeated_call({"SaslHandshake", "SaslAuthenticate"}, once)
