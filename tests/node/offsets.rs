@@ -35,6 +35,23 @@ fn a_topic_that_is_asked_for_twice_has_one_entry() {
 }
 
 #[test]
+fn long_names_are_told_apart_and_their_repeated_partitions_are_found() {
+    let broker = Broker::start();
+    let mut client = broker.connect();
+    let [one, other] = ['a', 'b'].map(|last| format!("{}{last}", "x".repeat(32_000)));
+    let partitions = Vec::from_iter((0..10_000).map(|index| (index, -1)));
+    let mut request = list_offsets_request(&one, &partitions);
+    request.topics.extend(list_offsets_request(&other, &partitions).topics);
+    request.topics.extend(list_offsets_request(&one, &[(7, -2)]).topics);
+    let topics = client.call(&request, 11).topics;
+    assert!(topics.iter().map(|it| it.name.as_str()).eq([&*one, &*other]));
+    for (topic, repeated) in topics.iter().zip([vec![(7, 42)], vec![]]) {
+        let errors = topic.partitions.iter().map(|it| (it.partition_index, it.error_code));
+        assert_eq!((topic.partitions.len(), Vec::from_iter(errors.filter(|it| it.1 != 3))), (10_000, repeated));
+    }
+}
+
+#[test]
 fn special_timestamps_are_known_from_their_versions_on() {
     let broker = Broker::start();
     let mut client = broker.connect();
@@ -97,6 +114,22 @@ fn each_partition_of_a_search_gets_its_own_result() {
     let found = list_offsets(&mut client, &topic, &[(4, -3), (0, T0), (3, T0 + 2), (9, T0), (1, T0 + 1), (2, T0)]);
     let found = Vec::from_iter(found.iter().map(|it| (it.partition_index, it.error_code, it.offset)));
     assert_eq!(found, [(4, 0, 3), (0, 0, -1), (3, 0, 2), (9, 3, -1), (1, 0, -1), (2, 0, 0)]);
+}
+
+#[test]
+fn brief_and_long_searches_of_one_request_keep_their_partitions() {
+    let broker = Broker::start();
+    let mut client = broker.connect();
+    let topic = unique("offsets");
+    create(&mut client, &topic, 4, &[("retention.ms", "-1")]);
+    // The batches of the even partitions are too large for a brief search.
+    for index in 0..4 {
+        let value = "x".repeat(if index % 2 == 0 { 200_000 } else { 1 });
+        assert_eq!(produce_to(&mut client, &topic, index, batch_at(T0 + i64::from(index), &[&value])).error_code, 0);
+    }
+    let found = list_offsets(&mut client, &topic, &[(0, T0), (1, T0), (2, -3), (3, -3)]);
+    let found = Vec::from_iter(found.iter().map(|it| (it.partition_index, it.error_code, it.timestamp - T0)));
+    assert_eq!(found, [(0, 0, 0), (1, 0, 1), (2, 0, 2), (3, 0, 3)]);
 }
 
 #[test]

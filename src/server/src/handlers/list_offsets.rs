@@ -8,8 +8,9 @@
 //!   the response, unless it is denied.
 //! - A new leader whose high watermark has not reached its epoch's start: OFFSET_NOT_AVAILABLE (LEADER_NOT_AVAILABLE
 //!   below version 5).
-//! - A time after the last record usually needs no search. The searches of a log directory are one job, which waits for
-//!   its turn. A search fails with MESSAGE_TOO_LARGE for a batch that the memory limit does not allow to read.
+//! - A time after the last record usually needs no search, and a brief search runs at once. The other searches of a log
+//!   directory are one job, which waits for its turn. A search fails with MESSAGE_TOO_LARGE for a batch that the memory
+//!   limit does not allow to read.
 //! - A local search fails with INVALID_RECORD at a compressed record above `max.decompressed.message.bytes`.
 //! - From version 4, a request may be Ottla's own query for the age of unread records, which [`ages`] handles.
 //! Versions
@@ -49,6 +50,9 @@ const EARLIEST_PENDING_UPLOAD: i64 = -6;
 const DEBUGGING_REPLICA: i32 = -2;
 /// The replica id that a consumer sends.
 const CONSUMER: i32 = -1;
+
+/// How long a request searches on its worker, before it leaves the remaining partitions to the blocking pool.
+const INLINE_TIME: Duration = Duration::from_millis(1);
 
 type Found = Option<TimestampAndOffset>;
 
@@ -131,23 +135,35 @@ async fn complete(
 ) {
     let limit = u64::try_from(timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
     let of_node = || context.node().remote.as_ref().map(|remote| remote.list_offsets_time_max());
-    let deadline = Instant::now() + limit.or_else(of_node).unwrap_or_default();
+    let began = Instant::now();
+    let deadline = began + limit.or_else(of_node).unwrap_or_default();
     let mut put = |(topic, partition, shown): (usize, usize, Shown), found: Result<Found, KafkaError>| {
         let place = &mut response.topics[topic].partitions[partition];
         *place = partition_response(place.partition_index, found.and_then(|found| shown.of(found)));
     };
     let (mut places, mut lookups) = (Vec::new(), Vec::new());
+    let replicas = &context.node().replicas;
+    let mut is_time_left = true;
     for (topic, partition, (search, shown)) in searches {
         match search {
             Pending::Remote(search) => put((topic, partition, shown), search.found_by(deadline).await),
             Pending::Local { replica, log, timestamp } => {
                 let record_bytes_max = replica.settings().max_decompressed_message_bytes;
+                if is_time_left && !is_limited(record_bytes_max) {
+                    let found =
+                        replicas.search_briefly(&replica, &log, (timestamp != MAX_TIMESTAMP).then_some(timestamp));
+                    is_time_left = Instant::now() < began + INLINE_TIME;
+                    if let Some(found) = found {
+                        put((topic, partition, shown), Ok(found));
+                        continue;
+                    }
+                }
                 places.push((topic, partition, shown));
                 lookups.push((replica, log, move |log: &LogSnapshot| search_locally(log, timestamp, record_bytes_max)));
             }
         }
     }
-    let results = context.node().replicas.look_up_all(lookups).await;
+    let results = replicas.look_up_all(lookups).await;
     for (place, found) in places.into_iter().zip(results) {
         let found = found.and_then(|found| found).map_err(|ApiError { error, message }| {
             message.into_iter().for_each(|why| context.explain(Cause::Stated(why)));
@@ -166,9 +182,7 @@ fn search_locally(
         MAX_TIMESTAMP => log.max_timestamp_offset()?,
         timestamp => log.offset_for_timestamp(timestamp)?,
     };
-    // The default limit is above the size of any record, so the batch is not read a second time.
-    let is_limited = (record_bytes_max.unsigned_abs() as usize) < MAX_DECOMPRESSED_BYTES;
-    match found.filter(|found| is_limited && found.offset >= log.local_start_offset) {
+    match found.filter(|found| is_limited(record_bytes_max) && found.offset >= log.local_start_offset) {
         Some(found) if reaches_large_record(log, found.offset, record_bytes_max)? => {
             let why = format!(
                 "The search by timestamp has reached a compressed record that is larger than the topic's \
@@ -178,6 +192,11 @@ fn search_locally(
         }
         _ => Ok(Ok(found)),
     }
+}
+
+/// The default limit is above the size of any record, so the batch need not be read a second time.
+fn is_limited(record_bytes_max: i32) -> bool {
+    (record_bytes_max.unsigned_abs() as usize) < MAX_DECOMPRESSED_BYTES
 }
 
 fn partition_response(index: i32, found: Result<Found, KafkaError>) -> ListOffsetsPartitionResponse {

@@ -266,6 +266,11 @@ impl Segment {
         Ok(search.finish(before)?.map(|e| OffsetEntry::decode(&e)))
     }
 
+    /// Returns the position of the last indexed batch that is not after `offset`, or 0.
+    pub(crate) fn position_near(&self, offset: i64) -> io::Result<u64> {
+        Ok(self.index_entry(offset)?.map_or(Ok(None), |entry| self.confirm(entry))?.unwrap_or(0))
+    }
+
     /// Returns the offset of the first index entry at or after `position`: an upper bound for the offsets before it.
     /// `None` when the index ends earlier, or the entry is corrupt.
     pub(crate) fn offset_at_or_after(&self, position: u64) -> io::Result<Option<i64>> {

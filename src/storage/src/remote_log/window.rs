@@ -243,7 +243,8 @@ impl Window {
     pub fn offset_for_timestamp(&self, timestamp: i64) -> Result<Option<TimestampAndOffset>, CorruptSegment> {
         let matches = |offset, time| offset >= self.offsets.start && time >= timestamp;
         let late = self.batches(self.offsets.start).filter(|(header, _)| header.max_timestamp >= timestamp);
-        let mut found = late.filter_map(|(header, batch)| first_record(&header, batch, &matches).transpose());
+        let mut found =
+            late.filter_map(|(header, batch)| first_record(&header, batch, usize::MAX, &matches).transpose());
         found.next().transpose().map_err(|error| CorruptSegment(error.to_string()))
     }
 }

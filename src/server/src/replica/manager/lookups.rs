@@ -1,4 +1,5 @@
 //! Lookups that read a log, such as those by timestamp. They take turns on the blocking pool, as on Kafka's I/O threads.
+//! A brief search runs on the worker, because a change of threads costs several times as much as the search.
 //!
 //! Each log directory has its own turns, so that a hung disk delays no lookup on another.
 
@@ -6,7 +7,8 @@ use super::ReplicaManager;
 use crate::replica::Replica;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::work_memory::{self, Denied};
-use ottla_storage::log::{LogSnapshot, ReadError};
+use ottla_os::file::READS_CACHED;
+use ottla_storage::log::{LogSnapshot, ReadError, TimestampAndOffset};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -22,6 +24,22 @@ pub(super) fn turns(directories: usize) -> Vec<Arc<Semaphore>> {
 }
 
 impl ReplicaManager {
+    /// Runs [`LogSnapshot::search_briefly`] on this thread, if a turn is free. As in a fetch, another thread takes over
+    /// the worker's tasks if a read misses the page cache. The turn limits such threads on a hung disk.
+    pub(crate) fn search_briefly(
+        &self,
+        replica: &Replica,
+        log: &LogSnapshot,
+        timestamp: Option<i64>,
+    ) -> Option<Option<TimestampAndOffset>> {
+        let _turn = self.turns_of(replica).try_acquire().ok().filter(|_| READS_CACHED)?;
+        log.search_briefly(timestamp)
+    }
+
+    fn turns_of(&self, replica: &Replica) -> &Arc<Semaphore> {
+        &self.lookup_turns[self.directories.index_of(replica.directory())]
+    }
+
     /// Runs `read` as [`Replica::read_log`] does, when it is its turn. A read error is reported.
     pub(crate) async fn look_up<T: Send + 'static>(
         self: &Arc<Self>,
@@ -85,8 +103,7 @@ impl ReplicaManager {
         replica: &Replica,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ApiError> {
-        let turns = &self.lookup_turns[self.directories.index_of(replica.directory())];
-        let turn = Arc::clone(turns).acquire_owned().await;
+        let turn = Arc::clone(self.turns_of(replica)).acquire_owned().await;
         let working = tokio::task::spawn_blocking(|| {
             // The turn lasts until the work ends, even if the client has disconnected.
             let _turn = turn;

@@ -26,8 +26,7 @@ impl Segment {
 
     /// As [`Self::scan`], from the last indexed batch that is not after `offset`.
     pub(crate) fn scan_near(&self, offset: i64, limit: u64) -> Result<HeaderScan<'_>, ReadError> {
-        let start = self.index_entry(offset).and_then(|entry| entry.map_or(Ok(None), |entry| self.confirm(entry)));
-        self.scan(start.map_err(|e| self.error(e))?.unwrap_or(0), limit)
+        self.scan(self.position_near(offset).map_err(|e| self.error(e))?, limit)
     }
 }
 

@@ -118,12 +118,12 @@ impl Segment {
     /// Returns where to start looking for records at or after `timestamp`.
     pub(crate) fn position_for_timestamp(&self, timestamp: i64, starting_offset: i64) -> Result<u64, StorageError> {
         let before = |e: &[u8; 12]| TimeEntry::decode(e).timestamp <= timestamp;
-        let find = || -> io::Result<Option<u64>> {
+        let find = || -> io::Result<u64> {
             let search = lock(&self.indexes).time.search(&self.files, before)?;
             let entry = search.finish(before)?.map(|e| TimeEntry::decode(&e));
             let offset = entry.map_or(self.base_offset, |e| self.base_offset + i64::from(e.relative_offset));
-            self.index_entry(offset.max(starting_offset))?.map_or(Ok(None), |entry| self.confirm(entry))
+            self.position_near(offset.max(starting_offset))
         };
-        Ok(find().map_err(|e| self.error(e))?.unwrap_or(0))
+        find().map_err(|e| self.error(e))
     }
 }

@@ -1,16 +1,39 @@
 //! The lookups of ListOffsets: the ends of a log, and its records by timestamp.
 //!
 //! A search fails if the record that it wants may be a lost one.
+//!
+//! A *brief* search is one that a data worker may run. It reads little, and only bytes that were checked before. It
+//! finds what the full search would, or gives up.
 
 use super::LogSnapshot;
 use crate::log::error::ReadError;
 use crate::log::integrity::segment_check::SegmentCheck;
 use crate::log::reader::out_of_memory;
-use ottla_base::work_memory::Denied;
+use crate::log::segment::Segment;
+use ottla_base::work_memory::{self, Denied};
 use ottla_record::batch::{BatchError, BatchHeader, RecordStream, legacy};
+use std::io;
 
-/// The most segments that [`LogSnapshot::is_known_to_end_before`] looks at, because its caller must not be held up.
+/// The most segments that a lookup on a data worker looks at.
 const SEGMENTS_MAX: usize = 64;
+/// The most bytes of a segment that a brief search passes or reads.
+const BRIEF_BYTES: u64 = 128 << 10;
+/// The most bytes that a brief search decompresses from a batch.
+const BRIEF_DECOMPRESSED_BYTES: usize = 256 << 10;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Effort {
+    Brief,
+    Full,
+}
+
+impl Effort {
+    /// Ends a brief search unless the next step `is_cheap`.
+    fn require(self, segment: &Segment, is_cheap: impl FnOnce() -> bool) -> Result<(), ReadError> {
+        let may_continue = self == Effort::Full || is_cheap();
+        if may_continue { Ok(()) } else { Err(segment.error(io::ErrorKind::WouldBlock.into()).into()) }
+    }
+}
 
 /// An offset that was looked up by its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,15 +68,32 @@ impl LogSnapshot {
         let is_earlier = |index: usize| {
             self.size_of(index) == 0 || self.segments[index].cached_largest_timestamp().is_some_and(|it| it < timestamp)
         };
-        self.segments.len() <= SEGMENTS_MAX
-            && (0..self.segments.len()).rev().all(is_earlier)
-            && self.first_lost(self.local_start_offset..self.log_end_offset).is_none()
+        self.is_short_and_intact() && (0..self.segments.len()).rev().all(is_earlier)
+    }
+
+    fn is_short_and_intact(&self) -> bool {
+        self.segments.len() <= SEGMENTS_MAX && self.first_lost(self.local_start_offset..self.log_end_offset).is_none()
+    }
+
+    /// Searches briefly for `timestamp`, or without one for the largest. Returns `None` if the full search is needed,
+    /// which also reports any error.
+    pub fn search_briefly(&self, timestamp: Option<i64>) -> Option<Option<TimestampAndOffset>> {
+        let search = || match timestamp {
+            Some(timestamp) => self.find_timestamp(timestamp, Effort::Brief),
+            None => self.find_max_timestamp(Effort::Brief),
+        };
+        if self.is_short_and_intact() { work_memory::inline(search)?.ok() } else { None }
     }
 
     /// Returns the first record at or after `timestamp` (ListOffsets with a time). `None` when there is none.
     pub fn offset_for_timestamp(&self, timestamp: i64) -> Result<Option<TimestampAndOffset>, ReadError> {
+        self.find_timestamp(timestamp, Effort::Full)
+    }
+
+    fn find_timestamp(&self, timestamp: i64, effort: Effort) -> Result<Option<TimestampAndOffset>, ReadError> {
         let mut found = None;
         for check in (0..self.segments.len()).map(|index| self.segment_check(index)) {
+            effort.require(check.segment, || check.size == 0 || check.segment.cached_largest_timestamp().is_some())?;
             // Skip empty segments, whose largest timestamp would be the file's modification time.
             if check.size == 0 || check.segment.largest_timestamp()? < timestamp {
                 continue;
@@ -61,7 +101,7 @@ impl LogSnapshot {
             let start = check.segment.position_for_timestamp(timestamp, self.log_start_offset)?;
             found = self.find_record(
                 &check,
-                start,
+                (start, effort),
                 |header| header.max_timestamp >= timestamp,
                 |offset, time| time >= timestamp && offset >= self.log_start_offset,
             )?;
@@ -90,8 +130,13 @@ impl LogSnapshot {
 
     /// Returns the first record with the largest timestamp (ListOffsets -3). `None` for a log without timestamps.
     pub fn max_timestamp_offset(&self) -> Result<Option<TimestampAndOffset>, ReadError> {
+        self.find_max_timestamp(Effort::Full)
+    }
+
+    fn find_max_timestamp(&self, effort: Effort) -> Result<Option<TimestampAndOffset>, ReadError> {
         let mut best: Option<(usize, i64, i64)> = None;
         for (index, segment) in self.segments.iter().enumerate() {
+            effort.require(segment, || segment.cached_largest_timestamp().is_some())?;
             let max = segment.max_timestamp()?;
             if best.is_none_or(|(_, timestamp, _)| max.timestamp > timestamp) {
                 best = Some((index, max.timestamp, max.offset));
@@ -101,8 +146,10 @@ impl LogSnapshot {
         let check = self.segment_check(index);
         let mut found = None;
         if check.size > 0 {
-            let start = check.segment.position_of(offset, check.size)?.unwrap_or(0);
-            found = self.find_record(&check, start, |h| h.max_timestamp == timestamp, |_, time| time == timestamp)?;
+            // An unreadable index costs a scan, but does not fail the search.
+            let start = check.segment.position_near(offset).unwrap_or(0);
+            let batch_matches = |header: &BatchHeader| header.max_timestamp == timestamp;
+            found = self.find_record(&check, (start, effort), batch_matches, |_, time| time == timestamp)?;
         }
         if found.is_none() {
             self.fail_if_lost(offset.max(self.log_start_offset)..check.bound)?;
@@ -115,13 +162,17 @@ impl LogSnapshot {
     fn find_record(
         &self,
         check: &SegmentCheck<'_>,
-        start: u64,
+        (start, effort): (u64, Effort),
         batch_matches: impl Fn(&BatchHeader) -> bool,
         record_matches: impl Fn(i64, i64) -> bool,
     ) -> Result<Option<TimestampAndOffset>, ReadError> {
         let segment = check.segment;
+        let brief_end = check.size.min(start + BRIEF_BYTES);
+        effort.require(segment, || check.is_checked(&(start..brief_end)))?;
+        let limit = if effort == Effort::Brief { BRIEF_DECOMPRESSED_BYTES } else { usize::MAX };
         let mut scan = segment.scan(start, check.size)?;
         while let Some(batch) = scan.next_intact()? {
+            effort.require(segment, || batch.position + batch.header.size_in_bytes() as u64 <= brief_end)?;
             if !batch_matches(&batch.header) {
                 continue;
             }
@@ -134,7 +185,8 @@ impl LogSnapshot {
             {
                 continue;
             }
-            match scan.with_batch(&batch, |bytes| first_record(&batch.header, bytes, &record_matches))?.flatten() {
+            let searched = scan.with_batch(&batch, |bytes| first_record(&batch.header, bytes, limit, &record_matches));
+            match searched?.flatten() {
                 Ok(None) => {}
                 Ok(found) => return Ok(found),
                 Err(BatchError::TooLarge { limit }) => {
@@ -143,22 +195,24 @@ impl LogSnapshot {
                 Err(error) => return Err(segment.corrupt(batch.position, error.to_string())),
             }
         }
+        effort.require(segment, || brief_end == check.size)?;
         check.check(start..check.size)?;
         Ok(None)
     }
 }
 
-/// Returns the first record of a stored batch whose offset and timestamp match.
+/// Returns the first record of a stored batch whose offset and timestamp match. `limit` is for its decompressed bytes.
 pub(crate) fn first_record(
     stored: &BatchHeader,
     batch: &[u8],
+    limit: usize,
     matches: &dyn Fn(i64, i64) -> bool,
 ) -> Result<Option<TimestampAndOffset>, BatchError> {
-    let upgraded = stored.is_legacy().then(|| legacy::upgrade(batch, usize::MAX)).transpose()?;
+    let upgraded = stored.is_legacy().then(|| legacy::upgrade(batch, limit)).transpose()?;
     let batch = upgraded.as_deref().unwrap_or(batch);
     let header = BatchHeader::parse(batch)?;
     // Records are streamed, so batches that Kafka accepted above this broker's size limit can be searched too.
-    let mut records = RecordStream::new(batch, usize::MAX)?;
+    let mut records = RecordStream::new(batch, limit)?;
     while let Some(record) = records.next_meta() {
         let record = record?;
         let offset = header.record_offset(record.offset_delta);

@@ -7,6 +7,7 @@ use ottla_base::ids::random_uuid;
 use ottla_base::rng::Rng;
 use ottla_disk::{DiskStorage, SimStorage, SyncMode};
 use ottla_record::batch::{BatchBuilder, BatchHeader};
+use ottla_record::compression::Compression;
 
 fn append(log: &mut Log, batch: AppendBatch) -> AppendInfo {
     log.append_as_leader(&[batch], AppendOrigin::Client, EPOCH, now(1)).unwrap()
@@ -425,7 +426,49 @@ fn offsets_are_found_by_time() {
         let max = view.max_timestamp_offset().unwrap().unwrap();
         assert_eq!((max.offset, max.timestamp, max.leader_epoch), (199, 1991, Some(EPOCH)));
         assert_eq!(view.latest().offset, 201);
+        assert_eq!(view.search_briefly(None), Some(Some(max)));
+        for timestamp in [0, 1001, 1002, 1505, 1991, 1992] {
+            assert_eq!(view.search_briefly(Some(timestamp)), Some(view.offset_for_timestamp(timestamp).unwrap()));
+        }
     }
+}
+
+#[test]
+fn a_brief_search_gives_up_before_much_work() {
+    let mut compressed = BatchBuilder::new(0);
+    compressed.compression(Compression::Zstd(3)).append_kv(1000, None, Some(&vec![0; 1 << 20]));
+    compressed.append_kv(2000, None, Some(b"value"));
+    let cases = [
+        ("a large batch", vec![batch(1, 200_000, 2000)]),
+        ("a long scan", Vec::from_iter([1000; 200].into_iter().chain([2000]).map(|time| batch(1, 1000, time)))),
+        ("much to decompress", vec![AppendBatch::new(&compressed.build().unwrap()).unwrap()]),
+    ];
+    for (case, batches) in cases {
+        let dir = tempfile::tempdir().unwrap();
+        let config = LogConfig { index_interval_bytes: 1 << 20, ..LogConfig::default() };
+        let mut log = open(&dir, config, OpenParams::default());
+        batches.into_iter().for_each(|batch| _ = append(&mut log, batch));
+        let view = log.snapshot();
+        assert_eq!([view.search_briefly(Some(2000)), view.search_briefly(None)], [None, None], "{case}");
+        for found in [view.offset_for_timestamp(2000), view.max_timestamp_offset()] {
+            assert_eq!(found.unwrap().unwrap().offset, view.log_end_offset - 1, "{case}");
+        }
+    }
+}
+
+#[test]
+fn a_brief_search_leaves_the_check_of_old_batches_to_the_full_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open(&dir, LogConfig::default(), OpenParams::default());
+    (0..1000).for_each(|time| _ = append(&mut log, batch(1, 1000, time)));
+    log.close_clean(now(2)).unwrap();
+    log = open(&dir, LogConfig::default(), OpenParams::default());
+    let view = log.snapshot();
+    // This loads the segment's largest timestamp.
+    assert_eq!(view.offset_for_timestamp(1000).unwrap(), None);
+    assert_eq!(view.search_briefly(Some(300)), None);
+    let found = view.offset_for_timestamp(300).unwrap();
+    assert_eq!((found.map(|it| it.offset), view.search_briefly(Some(300))), (Some(300), Some(found)));
 }
 
 #[test]
@@ -437,6 +480,7 @@ fn a_log_with_lost_offsets_is_always_searched() {
     assert!(log.snapshot().is_known_to_end_before(3000));
     assert!(log.note_lost(2..4));
     assert!(!log.snapshot().is_known_to_end_before(3000));
+    assert_eq!(log.snapshot().search_briefly(Some(0)), None);
 }
 
 #[test]
