@@ -7,10 +7,10 @@
 use crate::decision::{Context, Decision};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::scram::ScramMechanism as Mechanism;
+use ottla_metadata::VersionedRecord;
 use ottla_metadata::requests::{AlterUserScramCredentials, Response, ScramUpsertion};
-use ottla_metadata::{MetadataImage, VersionedRecord};
 use ottla_record::generated::metadata::{MetadataRecord, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Alters each user's credentials independently. A user who is named twice is not altered at all.
 pub(crate) fn alter_credentials(ctx: &Context<'_>, request: &AlterUserScramCredentials) -> Result<Decision, ApiError> {
@@ -147,47 +147,6 @@ fn check_upsertion(ctx: &Context<'_>, upsertion: &ScramUpsertion) -> Result<Mech
     } else {
         Ok(mechanism)
     }
-}
-
-/// One user's credentials, as (mechanism, iterations).
-pub type Described = Result<Vec<(i8, i32)>, ApiError>;
-
-/// Handles DescribeUserScramCredentials. An empty `users` means all users.
-pub fn describe(image: &MetadataImage, users: &[&str]) -> Vec<(String, Described)> {
-    let credentials = image.scram_credentials();
-    let mut named: Vec<(&str, bool)> = Vec::new();
-    let mut seen: BTreeMap<&str, usize> = BTreeMap::new();
-    if users.is_empty() {
-        let everybody: BTreeSet<&str> = credentials.map(|credential| credential.name.as_str()).collect();
-        named.extend(everybody.into_iter().map(|user| (user, false)));
-    } else {
-        for user in users {
-            match seen.get(user) {
-                Some(at) => named[*at].1 = true,
-                None => {
-                    seen.insert(user, named.len());
-                    named.push((user, false));
-                }
-            }
-        }
-    }
-    let described = |user: &str, repeated: bool| {
-        if repeated {
-            let text = format!("Cannot describe SCRAM credentials for the same user twice in a single request: {user}");
-            return Err(ApiError::new(KafkaError::DuplicateResource, text));
-        }
-        let known = [1, 2].map(|mechanism| image.scram_credential(mechanism, user));
-        let known: Vec<(i8, i32)> = known.into_iter().flatten().map(|c| (c.mechanism, c.iterations)).collect();
-        if known.is_empty() {
-            let text = format!("Attempt to describe a user credential that does not exist: {user}");
-            return Err(ApiError::new(KafkaError::ResourceNotFound, text));
-        }
-        Ok(known)
-    };
-    ottla_java::hash_order_by_name(named)
-        .into_iter()
-        .map(|(user, repeated)| (user.to_owned(), described(user, repeated)))
-        .collect()
 }
 
 #[cfg(test)]

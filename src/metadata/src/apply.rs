@@ -265,12 +265,12 @@ impl MetadataImage {
         partition: PartitionRegistration,
     ) -> Result<Option<Arc<PartitionRegistration>>, ApplyError> {
         let topic = Arc::make_mut(self.topics.get_mut(&topic_id).ok_or(ApplyError::UnknownTopicId(topic_id))?);
-        let is_removing = !partition.removing_replicas.is_empty();
+        let is_reassigning = partition.is_reassigning();
         let before = topic.partitions.insert(index, Arc::new(partition));
-        if is_removing {
-            self.removing_replicas.insert((topic.name.clone(), index));
-        } else if before.as_ref().is_some_and(|before| !before.removing_replicas.is_empty()) {
-            self.removing_replicas.remove(&(topic.name.clone(), index));
+        if is_reassigning {
+            self.reassigning.insert((topic.name.clone(), index));
+        } else if before.as_ref().is_some_and(|before| before.is_reassigning()) {
+            self.reassigning.remove(&(topic.name.clone(), index));
         }
         Ok(before)
     }
@@ -278,8 +278,8 @@ impl MetadataImage {
     fn apply_remove_topic(&mut self, r: &RemoveTopicRecord, changes: &mut Changes) -> Result<(), ApplyError> {
         let topic = self.topics.remove(&r.topic_id).ok_or(ApplyError::UnknownTopicId(r.topic_id))?;
         self.topic_ids.remove(&*topic.name);
-        for (index, _) in topic.partitions.iter().filter(|(_, partition)| !partition.removing_replicas.is_empty()) {
-            self.removing_replicas.remove(&(topic.name.clone(), *index));
+        for (index, _) in topic.partitions.iter().filter(|(_, partition)| partition.is_reassigning()) {
+            self.reassigning.remove(&(topic.name.clone(), *index));
         }
         if has_collision_chars(&topic.name) {
             let unified = unify_collision_chars(&topic.name);

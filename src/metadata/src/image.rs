@@ -116,8 +116,8 @@ pub struct MetadataImage {
     pub(crate) topic_ids: OrdMap<Arc<str>, Uuid>,
     /// The topic names that contain `.` or `_`, keyed by the name with each `.` replaced by `_`.
     pub(crate) colliding_names: OrdMap<String, OrdSet<Arc<str>>>,
-    /// The partitions from which a reassignment is removing replicas, by topic name and index.
-    pub(crate) removing_replicas: OrdSet<(Arc<str>, i32)>,
+    /// The partitions that are being reassigned, by topic name and index.
+    pub(crate) reassigning: OrdSet<(Arc<str>, i32)>,
     pub(crate) configs: OrdMap<ConfigResource, Configs>,
     pub(crate) deletions: crate::notes::deletions::DeletionIndex,
     pub(crate) client_quotas: OrdMap<QuotaEntity, OrdMap<String, f64>>,
@@ -235,9 +235,14 @@ impl MetadataImage {
             .filter_map(|(_, id)| self.topics.get(id))
     }
 
-    /// The partitions from which a reassignment is removing replicas, by topic name. No others are visited.
+    /// The partitions from which a reassignment is removing replicas, by topic name.
     pub fn partitions_removing_replicas(&self) -> impl Iterator<Item = (&TopicImage, i32, &PartitionRegistration)> {
-        self.removing_replicas.iter().filter_map(|(name, index)| {
+        self.reassigning_partitions().filter(|(.., partition)| !partition.removing_replicas.is_empty())
+    }
+
+    /// The partitions that are being reassigned, by topic name and index. No others are visited.
+    pub fn reassigning_partitions(&self) -> impl Iterator<Item = (&TopicImage, i32, &PartitionRegistration)> {
+        self.reassigning.iter().filter_map(|(name, index)| {
             let topic = self.topic(name)?;
             Some((&**topic, *index, &**topic.partition(*index)?))
         })
@@ -417,6 +422,15 @@ impl MetadataImage {
     /// SCRAM credential of a user for a mechanism (1 SHA-256, 2 SHA-512).
     pub fn scram_credential(&self, mechanism: i8, user: &str) -> Option<&Arc<UserScramCredentialRecord>> {
         self.scram.get(&(mechanism, user.to_owned()))
+    }
+
+    /// A user's SCRAM credentials for SHA-256 and SHA-512.
+    pub fn scram_credentials_of(&self, user: &str) -> [Option<&Arc<UserScramCredentialRecord>>; 2] {
+        let mut key = (0, user.to_owned());
+        [1, 2].map(|mechanism| {
+            key.0 = mechanism;
+            self.scram.get(&key)
+        })
     }
 
     /// All delegation tokens, by id.

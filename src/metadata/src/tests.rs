@@ -311,26 +311,33 @@ fn a_record_that_does_not_fit_changes_nothing() {
 }
 
 #[test]
-fn only_partitions_that_are_losing_replicas_are_visited_for_reassignments() {
+fn only_partitions_that_are_being_reassigned_are_visited() {
     let removing = |index, replicas: &[i32]| {
         let removing_replicas = Some(replicas.to_vec());
         MetadataRecord::PartitionChange(PartitionChangeRecord { removing_replicas, ..change(TOPIC, index) })
     };
-    let visited =
-        |loader: &MetadataLoader| Vec::from_iter(loader.image().partitions_removing_replicas().map(|it| it.1));
+    let adding = |index, replicas: &[i32]| {
+        let adding_replicas = Some(replicas.to_vec());
+        MetadataRecord::PartitionChange(PartitionChangeRecord { adding_replicas, ..change(TOPIC, index) })
+    };
+    let visited = |loader: &MetadataLoader| {
+        let all = Vec::from_iter(loader.image().reassigning_partitions().map(|it| it.1));
+        (all, Vec::from_iter(loader.image().partitions_removing_replicas().map(|it| it.1)))
+    };
     for count in [10, 100] {
         let mut loader = MetadataLoader::default();
         replay(&mut loader, [topic("a", TOPIC)]);
         replay(&mut loader, (0..count).map(|index| partition(TOPIC, index, &[1, 2], &[DIR_A, DIR_B])));
         replay(&mut loader, [removing(3, &[2]), removing(5, &[2]), removing(3, &[])]);
-        assert_eq!(visited(&loader), [5]);
+        replay(&mut loader, [adding(1, &[2]), adding(7, &[2]), adding(7, &[])]);
+        assert_eq!(visited(&loader), (vec![1, 5], vec![5]));
 
         let mut restored = MetadataLoader::default();
         replay(&mut restored, loader.image().to_records().into_iter().map(|it| it.record));
-        assert_eq!(visited(&restored), [5]);
+        assert_eq!(visited(&restored), (vec![1, 5], vec![5]));
 
         replay(&mut loader, [MetadataRecord::RemoveTopic(RemoveTopicRecord { topic_id: TOPIC })]);
-        assert!(loader.image().removing_replicas.is_empty());
+        assert!(loader.image().reassigning.is_empty());
     }
 }
 
