@@ -9,7 +9,9 @@
 //! Versions
 //! - 1: flexible.
 
+use super::encoded_list::EncodedList;
 use super::{RequestContext, order, text, typed_api};
+use kafka_protocol::protocol::StrBytes;
 use ottla_controller::client_quotas::{FilterComponent, describe};
 use ottla_java::{hash_order, hash_order_sized, string_hash};
 use ottla_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
@@ -17,41 +19,53 @@ use ottla_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotas
 
 typed_api!(#[frequent] "DescribeClientQuotas", 0..=1, DescribeClientQuotasRequest, handle; DescribeConfigs Cluster else describe_client_quotas);
 
-async fn handle(context: RequestContext, request: DescribeClientQuotasRequest) -> DescribeClientQuotasResponse {
+async fn handle(context: RequestContext, request: DescribeClientQuotasRequest) -> EncodedList {
     let components = request.components.iter().map(|component| FilterComponent {
         entity_type: component.entity_type.to_string(),
         match_type: component.match_type,
         name: component._match.as_ref().map(|name| name.to_string()),
     });
     let components: Vec<FilterComponent> = components.collect();
-    let mut response = DescribeClientQuotasResponse::default();
+    let mut head = DescribeClientQuotasResponse::default().with_entries(Some(Vec::new()));
     let image = context.node().metadata.image();
-    match describe(&image, &components, request.strict) {
-        Ok(found) => response.entries = Some(found.map(|(entity, quotas)| entry(entity, quotas.iter())).collect()),
+    let found = match describe(&image, &components, request.strict) {
+        Ok(found) => found,
         Err(error) => {
-            response.error_code = error.error.code();
-            response.error_message = error.message.map(text);
-            response.entries = None;
+            head.error_code = error.error.code();
+            head.error_message = error.message.map(text);
+            return EncodedList::null(&context, &head);
         }
+    };
+    let mut response = EncodedList::new(&context, &head);
+    let (mut entry, mut values) = (EntryData::default(), Vec::new());
+    for (entity, quotas) in order::quotas(!components.is_empty(), found) {
+        values.clear();
+        values.extend(quotas);
+        // Reproduce Kafka's order: it collects the quotas in a `HashMap` of the default capacity, and copies them into
+        // a map of capacity zero.
+        hash_order(&mut values, |(key, _)| string_hash(key));
+        hash_order_sized(&mut values, 0, |(key, _)| string_hash(key));
+        overwrite(&mut entry, entity, &values);
+        response.add(&entry);
     }
-    order::quotas(!components.is_empty(), &mut response);
     response
 }
 
-fn entry<'a>(entity: &[(String, Option<String>)], quotas: impl Iterator<Item = (&'a String, &'a f64)>) -> EntryData {
-    let mut out = EntryData::default();
-    let entity = entity.iter().map(|(kind, name)| {
-        EntityData::default().with_entity_type(text(kind.clone())).with_entity_name(name.clone().map(text))
-    });
-    out.entity = entity.collect();
-    // Reproduce Kafka's order: it collects the quotas in a `HashMap` of the default capacity, and copies them into a
-    // map of capacity zero.
-    let mut quotas = Vec::from_iter(quotas);
-    hash_order(&mut quotas, |(key, _)| string_hash(key));
-    hash_order_sized(&mut quotas, 0, |(key, _)| string_hash(key));
-    out.values = quotas
-        .into_iter()
-        .map(|(key, value)| ValueData::default().with_key(text(key.clone())).with_value(*value))
-        .collect();
-    out
+/// Keeps the allocations of the previous entry, which usually has the same types and keys.
+fn overwrite(entry: &mut EntryData, entity: &[(String, Option<String>)], values: &[(&String, &f64)]) {
+    let set = |field: &mut StrBytes, value: &str| {
+        if field.as_str() != value {
+            *field = text(value);
+        }
+    };
+    entry.entity.resize_with(entity.len(), EntityData::default);
+    for (out, (kind, name)) in entry.entity.iter_mut().zip(entity) {
+        set(&mut out.entity_type, kind);
+        out.entity_name = name.as_deref().map(text);
+    }
+    entry.values.resize_with(values.len(), ValueData::default);
+    for (out, (key, value)) in entry.values.iter_mut().zip(values) {
+        set(&mut out.key, key);
+        out.value = **value;
+    }
 }

@@ -19,6 +19,7 @@ pub(super) struct EncodedList {
     early: BytesMut,
     late: BytesMut,
     count: usize,
+    is_null: bool,
     failure: Option<anyhow::Error>,
 }
 
@@ -41,7 +42,21 @@ impl EncodedList {
         let failure = response.encode(&mut head, version).err();
         // Remove the length of the list, and the count of tagged fields.
         head.truncate(head.len().saturating_sub(if is_flexible { 2 } else { 4 }));
-        EncodedList { version, is_flexible, head, early: BytesMut::new(), late: BytesMut::new(), count: 0, failure }
+        EncodedList {
+            version,
+            is_flexible,
+            head,
+            early: BytesMut::new(),
+            late: BytesMut::new(),
+            count: 0,
+            is_null: false,
+            failure,
+        }
+    }
+
+    /// As [`EncodedList::new`], for a response whose list is null. Add no items to it.
+    pub(super) fn null(context: &RequestContext, response: &impl Encodable) -> EncodedList {
+        EncodedList { is_null: true, ..EncodedList::new(context, response) }
     }
 
     pub(super) fn add(&mut self, item: &impl Encodable) {
@@ -84,7 +99,7 @@ impl EncodedList {
             anyhow::bail!("{failure}");
         }
         let mut length = BytesMut::new();
-        length.put_len(self.is_flexible, Some(self.count))?;
+        length.put_len(self.is_flexible, (!self.is_null).then_some(self.count))?;
         Ok(then([&self.head, &length, &self.early, &self.late, self.tags()]))
     }
 }

@@ -6,9 +6,9 @@
 use ottla_base::errors::KafkaError;
 use ottla_coordinator::group::api::FetchedTopic;
 use ottla_java::{hash_order, hash_order_sized, string_hash, timeline_order};
-use ottla_protocol::messages::describe_client_quotas_response::EntryData;
+use ottla_metadata::QuotaEntity;
+use ottla_protocol::messages::MetadataRequest;
 use ottla_protocol::messages::metadata_response::MetadataResponseTopic;
-use ottla_protocol::messages::{DescribeClientQuotasResponse, ListConfigResourcesResponse, MetadataRequest};
 
 /// A Scala set of up to this many items keeps their order.
 const ORDERED_SET_MAX: usize = 4;
@@ -45,25 +45,24 @@ pub(super) fn scatter<T>(items: &mut [T], name: impl Fn(&T) -> &str) {
 }
 
 /// Kafka copies the matches of a filter into a map of their size.
-pub(super) fn quotas(is_filtered: bool, response: &mut DescribeClientQuotasResponse) {
-    let hash = |entry: &EntryData| {
-        let parts = entry
-            .entity
-            .iter()
-            .map(|it| string_hash(&it.entity_type) ^ it.entity_name.as_deref().map_or(0, string_hash));
+pub(super) fn quotas<'a, T>(
+    is_filtered: bool,
+    entries: impl Iterator<Item = (&'a QuotaEntity, T)>,
+) -> impl Iterator<Item = (&'a QuotaEntity, T)> {
+    let hash = |entity: &QuotaEntity| {
+        let parts = entity.iter().map(|(kind, name)| string_hash(kind) ^ name.as_deref().map_or(0, string_hash));
         parts.fold(31, i32::wrapping_add)
     };
-    let Some(entries) = &mut response.entries else { return };
-    hash_order(entries, hash);
+    let mut entries = Vec::from_iter(entries.map(|entry| (hash(entry.0), entry)));
+    hash_order(&mut entries, |(hash, _)| *hash);
     if is_filtered {
         let capacity = entries.len() * 4 / 3 + 1;
-        hash_order_sized(entries, capacity, hash);
+        hash_order_sized(&mut entries, capacity, |(hash, _)| *hash);
     }
+    entries.into_iter().map(|(_, entry)| entry)
 }
 
-/// The types keep their order.
-pub(super) fn config_resources(response: &mut ListConfigResourcesResponse) {
-    for alike in response.config_resources.chunk_by_mut(|a, b| a.resource_type == b.resource_type) {
-        hash_order(alike, |resource| string_hash(&resource.resource_name));
-    }
+/// Orders the configuration resources of one type.
+pub(super) fn config_resources(names: &mut [&str]) {
+    hash_order(names, |name| string_hash(name));
 }
