@@ -12,9 +12,25 @@ pub enum ScramMechanism {
     Sha512,
 }
 
-/// The HMAC that proves possession of a delegation token. In base64 it is the token's password.
-pub fn token_hmac(secret_key: &str, token_id: &str) -> Vec<u8> {
-    ScramMechanism::Sha512.hmac(secret_key.as_bytes(), &[token_id.as_bytes()])
+/// The secret key of delegation tokens. Hashing it is half the work of an HMAC, so that is done once.
+pub struct TokenKey(Option<Hmac<Sha512>>);
+
+impl TokenKey {
+    pub fn new(secret_key: &str) -> TokenKey {
+        // A key of HMAC may have any length.
+        TokenKey(KeyInit::new_from_slice(secret_key.as_bytes()).ok())
+    }
+
+    /// The HMAC that proves possession of a delegation token. In base64 it is the token's password.
+    pub fn hmac(&self, token_id: &str) -> Vec<u8> {
+        self.0.clone().map(|mac| mac.chain_update(token_id).finalize().into_bytes().to_vec()).unwrap_or_default()
+    }
+}
+
+impl std::fmt::Debug for TokenKey {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("TokenKey")
+    }
 }
 
 impl ScramMechanism {

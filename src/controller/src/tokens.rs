@@ -7,7 +7,7 @@ use ottla_base::clock::Now;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
-use ottla_base::scram::{ScramMechanism, token_hmac};
+use ottla_base::scram::{ScramMechanism, TokenKey};
 use ottla_config::keys;
 use ottla_metadata::requests::{ChangeToken, CreateToken, Hmac, Response, TokenChange};
 use ottla_metadata::{MetadataImage, VersionedRecord};
@@ -34,7 +34,7 @@ fn secret_key(config: &ControllerConfig) -> &str {
 }
 
 fn hash_of_id(config: &ControllerConfig, id: &str) -> Vec<u8> {
-    ScramMechanism::Sha256.hash(&token_hmac(secret_key(config), id))
+    ScramMechanism::Sha256.hash(&TokenKey::new(secret_key(config)).hmac(id))
 }
 
 fn check_enabled(ctx: &Context<'_>) -> Result<(), ApiError> {
@@ -85,7 +85,7 @@ pub(super) fn create(ctx: &Context<'_>, request: &CreateToken, now: Now, rng: &m
         expiration_timestamp: expiry_ms,
         token_id: id.clone(),
     };
-    let hmac = Hmac(token_hmac(secret_key(ctx.config), &id).into());
+    let hmac = Hmac(TokenKey::new(secret_key(ctx.config)).hmac(&id).into());
     Ok(Decision::atomic(stored(token), Response::TokenCreated { id, hmac, issue_ms: now.wall_ms, expiry_ms, max_ms }))
 }
 

@@ -3,7 +3,7 @@
 use arc_swap::ArcSwap;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use ottla_base::scram::{ScramMechanism, token_hmac};
+use ottla_base::scram::{ScramMechanism, TokenKey};
 use ottla_base::sync::Mutex;
 use ottla_config::{BrokerConfig, keys};
 use ottla_controller::tokens::is_expired;
@@ -19,7 +19,8 @@ const STALE_MAX: usize = 1024;
 pub struct Accounts {
     image: ArcSwap<MetadataImage>,
     /// `delegation.token.secret.key`.
-    secret_key: String,
+    token_key: TokenKey,
+    has_tokens: bool,
     /// The credentials of tokens that were used here. Each takes milliseconds to make.
     derived: Mutex<BTreeMap<(ScramMechanism, String), Credential>>,
 }
@@ -32,8 +33,9 @@ impl std::fmt::Debug for Accounts {
 
 impl Accounts {
     pub(super) fn new(config: &BrokerConfig) -> Accounts {
-        let secret_key = config.values.of(keys::DELEGATION_TOKEN_SECRET_KEY).to_owned();
-        Accounts { image: ArcSwap::default(), secret_key, derived: Mutex::default() }
+        let secret_key = config.values.of(keys::DELEGATION_TOKEN_SECRET_KEY);
+        let (token_key, has_tokens) = (TokenKey::new(secret_key), !secret_key.is_empty());
+        Accounts { image: ArcSwap::default(), token_key, has_tokens, derived: Mutex::default() }
     }
 
     pub(super) fn follow(&self, image: &Arc<MetadataImage>) {
@@ -46,11 +48,11 @@ impl Accounts {
 
     /// Whether delegation tokens are enabled on this node.
     pub(crate) fn has_tokens(&self) -> bool {
-        !self.secret_key.is_empty()
+        self.has_tokens
     }
 
     pub(crate) fn hmac(&self, token_id: &str) -> Vec<u8> {
-        token_hmac(&self.secret_key, token_id)
+        self.token_key.hmac(token_id)
     }
 
     pub fn at(&self, wall_ms: i64) -> impl sasl::Accounts {

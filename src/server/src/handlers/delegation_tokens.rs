@@ -175,7 +175,8 @@ async fn describe(context: RequestContext, request: DescribeDelegationTokenReque
 }
 
 fn described(context: &RequestContext, token: &DelegationTokenRecord) -> DescribedDelegationToken {
-    let parts = |principal: &str| Principal::parse(principal).as_ref().map(parts).unwrap_or_default();
+    let parts =
+        |principal: &str| principal.split_once(':').map(|(kind, name)| (text(kind), text(name))).unwrap_or_default();
     let renewer =
         |(kind, name)| DescribedDelegationTokenRenewer::default().with_principal_type(kind).with_principal_name(name);
     let mut out = DescribedDelegationToken::default()
