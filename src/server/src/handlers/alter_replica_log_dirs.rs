@@ -27,32 +27,29 @@ async fn handle(context: RequestContext, request: AlterReplicaLogDirsRequest) ->
 }
 
 fn alter(context: &RequestContext, request: &AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
-    let mut wanted: BTreeMap<(&str, i32), &str> = BTreeMap::new();
+    // A name can have 32 kB, too much to compare for each of its partitions.
+    let mut wanted: BTreeMap<&str, BTreeMap<i32, &str>> = BTreeMap::new();
     for dir in &request.dirs {
-        for topic in &dir.topics {
-            wanted.extend(topic.partitions.iter().map(|index| ((topic.name.as_str(), *index), dir.path.as_str())));
+        for topic in dir.topics.iter().filter(|topic| !topic.partitions.is_empty()) {
+            let paths = topic.partitions.iter().map(|index| (*index, dir.path.as_str()));
+            wanted.entry(topic.name.as_str()).or_default().extend(paths);
         }
     }
     let node = context.node();
     let image = node.metadata.image();
     let mut response = AlterReplicaLogDirsResponse::default();
     let mut moved = Vec::new();
-    for ((topic, index), path) in wanted {
-        let altered = node.replicas.alter_log_dir(topic, index, path, &image);
-        let mut partition = AlterReplicaLogDirPartitionResult::default();
-        partition.partition_index = index;
-        match altered {
-            Ok(old) => moved.extend(old.map(|old| (PartitionOf(topic, index), old, path))),
-            Err(error) => partition.error_code = error.code(),
-        }
-        match response.results.last_mut().filter(|last| last.topic_name.as_str() == topic) {
-            Some(last) => last.partitions.push(partition),
-            None => {
-                let mut out = AlterReplicaLogDirTopicResult::default().with_topic_name(topic_name(topic.to_owned()));
-                out.partitions.push(partition);
-                response.results.push(out);
+    for (topic, paths) in wanted {
+        let mut out = AlterReplicaLogDirTopicResult::default().with_topic_name(topic_name(topic));
+        for (index, path) in paths {
+            let mut partition = AlterReplicaLogDirPartitionResult::default().with_partition_index(index);
+            match node.replicas.alter_log_dir(topic, index, path, &image) {
+                Ok(old) => moved.extend(old.map(|old| (PartitionOf(topic, index), old, path))),
+                Err(error) => partition.error_code = error.code(),
             }
+            out.partitions.push(partition);
         }
+        response.results.push(out);
     }
     context.audit(|entry| {
         for (partition, old, new) in moved {

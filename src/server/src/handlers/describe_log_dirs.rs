@@ -33,20 +33,24 @@ async fn handle(context: RequestContext, request: DescribeLogDirsRequest) -> Des
 
 fn describe(context: &RequestContext, request: &DescribeLogDirsRequest) -> DescribeLogDirsResponse {
     let replicas = &context.node().replicas;
-    let asked: Option<BTreeSet<(&str, i32)>> = request.topics.as_ref().map(|topics| {
-        topics.iter().flat_map(|t| t.partitions.iter().map(|index| (t.topic.as_str(), *index))).collect()
-    });
+    // A name can have 32 kB, too much to compare for each of its partitions.
+    let mut asked = BTreeMap::<&str, BTreeSet<i32>>::new();
+    for topic in request.topics.iter().flatten() {
+        asked.entry(topic.topic.as_str()).or_default().extend(&topic.partitions);
+    }
+    let is_asked =
+        |topic: &str, index| request.topics.is_none() || asked.get(topic).is_some_and(|it| it.contains(&index));
     let dirs = replicas.directories();
     let mut topics: Vec<BTreeMap<Arc<str>, Vec<DescribeLogDirsPartition>>> = vec![BTreeMap::new(); dirs.all().len()];
     for replica in replicas.all() {
-        if asked.as_ref().is_none_or(|asked| asked.contains(&(&*replica.topic, replica.index)))
+        if is_asked(&replica.topic, replica.index)
             && let Some(topics) = topics.get_mut(dirs.index_of(replica.directory()))
         {
             topics.entry(Arc::clone(&replica.topic)).or_default().push(partition(&replica));
         }
     }
     for future in replicas.future_replicas() {
-        if asked.as_ref().is_none_or(|asked| asked.contains(&(&*future.topic, future.index)))
+        if is_asked(&future.topic, future.index)
             && let Some(topics) = topics.get_mut(future.directory)
         {
             topics.entry(future.topic).or_default().push(DescribeLogDirsPartition {

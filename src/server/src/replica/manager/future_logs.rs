@@ -32,8 +32,8 @@ impl ReplicaManager {
         image: &MetadataImage,
     ) -> Result<Option<PathBuf>, KafkaError> {
         let _one = self.moves.altering.lock();
-        // The suffix consists of a dot, 32 digits and `-future`.
-        if log_dir_name(topic, index).len() + 40 > NAME_MAX {
+        // The suffix consists of a dot, 32 digits and `-future`. A name of 32 kB is rejected before it is copied.
+        if topic.len() > NAME_MAX || log_dir_name(topic, index).len() + 40 > NAME_MAX {
             return Err(KafkaError::InvalidTopicException);
         }
         let dirs = self.directories();
