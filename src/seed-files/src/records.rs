@@ -4,7 +4,7 @@ use crate::entry::{Entry, Field, Header};
 use crate::error::{FieldError, LoadError, RecordError};
 use crate::json::{self, Add};
 use crate::offsets::KeptOffsets;
-use crate::simple::{Data, Simple, decode_base64};
+use crate::simple::{Data, Simple, as_text, decode_base64};
 use crate::text::Reader;
 use crate::yaml::{self, Fields, Kind, Value, json_string};
 use ottla_base::typed_time;
@@ -260,10 +260,10 @@ fn payload<'a>(
 /// Like [`payload`]. The outer `None` leaves it to that function, which tries further forms and reports errors.
 fn simple_payload<'a>(data: Option<Data<'a>>, schema: Option<&Encoder>) -> Option<Option<Field<'a>>> {
     let (json, schema) = match (data, schema) {
-        (Some(Data::Json(json)), Some(schema)) => (String::from_utf8(json).ok()?, schema),
+        (Some(Data::Json(json)), Some(schema)) => (as_text(json)?, schema),
         (Some(Data::Text(text)), Some(schema)) => {
-            let text = String::from_utf8(text.into_owned()).ok()?;
-            (if holds_json(&text) { text } else { json_string(&text) }, schema)
+            let text = as_text(text)?;
+            (if holds_json(&text) { text } else { json_string(&text).into() }, schema)
         }
         (data, _) => return Some(data.map(|it| Field { schema: None, bytes: it.into_bytes() })),
     };
@@ -321,12 +321,13 @@ mod tests {
     use crate::simple::Parser;
     use crate::text::{File, Place};
 
-    const LINES: [&str; 7] = [
+    const LINES: [&str; 8] = [
         r#"{"partition":1,"offset":70,"timestamp":-1,"key":"a\"\n","value_base64":"AAAAAQ=="}"#,
         r#"{"partition":0,"offset":0,"timestamp_type":"LogAppendTime","key_base64":"/w","value":null}"#,
         r#"{"value":"é, and eight more\/\b\f\r\t\\ \u00e9\ud83d\ude82 and the rest","topic":"t"}"#,
         r#"{ "key" : 1.50e+3 , "value" : { "a" : [ 0 , -0.5 , true , false , null , [ ] , { } ] , "b" : { "a" : "," } } }"#,
         r#"{"value":{"a":"\/\u0001\n","\u0062":10},"key":"{}"}"#,
+        r#"{"value":{"a":[1,"x",{"a":null}],"b":{},"c":"y"},"key":[]}"#,
         r#"{"value":"","headers":[{"key":"h","value":null},{"key":"h","value":[1]},{"key":"\t","value_base64":"/w=="}]}"#,
         r#"{"value":true,"headers":{"a":"x","b":null,"c":{"a":1}},"timestamp":1700000000000}"#,
     ];
@@ -378,6 +379,15 @@ mod tests {
         for (index, line) in LINES.into_iter().enumerate() {
             assert!(compare(if index < 2 { Topic::KeepsOffsets } else { Topic::Plain }, line), "{line}");
         }
+    }
+
+    #[test]
+    fn a_rejected_record_does_not_affect_the_next_one() {
+        let mut parser = Parser::default();
+        assert!(parser.record(r#"{"value":[1, "#).is_none());
+        let (record, _) = parser.record(r#"{ "key": [1, 2], "value": {"a":[3]}}"#).unwrap();
+        assert!(matches!(record.key, Some(Data::Json(Cow::Owned(json))) if json == b"[1,2]"));
+        assert!(matches!(record.value, Some(Data::Json(Cow::Borrowed(br#"{"a":[3]}"#)))));
     }
 
     #[test]

@@ -8,7 +8,6 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use std::borrow::Cow;
 use std::mem::take;
-use std::ops::Range;
 
 const DEPTH_MAX: usize = 32;
 /// Duplicate keys are found by comparing all pairs.
@@ -31,7 +30,7 @@ pub enum Data<'a> {
     /// The contents of a string.
     Text(Cow<'a, [u8]>),
     /// Any other value, as compact JSON.
-    Json(Vec<u8>),
+    Json(Cow<'a, [u8]>),
     /// Decoded base64, to which no schema applies.
     Bytes(Vec<u8>),
 }
@@ -39,8 +38,8 @@ pub enum Data<'a> {
 impl<'a> Data<'a> {
     pub fn into_bytes(self) -> Cow<'a, [u8]> {
         match self {
-            Data::Text(text) => text,
-            Data::Json(bytes) | Data::Bytes(bytes) => bytes.into(),
+            Data::Text(text) | Data::Json(text) => text,
+            Data::Bytes(bytes) => bytes.into(),
         }
     }
 }
@@ -50,16 +49,19 @@ impl<'a> Data<'a> {
 pub struct Parser<'a> {
     rest: &'a [u8],
     unescaped: Vec<u8>,
+    /// The compact form of the current JSON value, up to `uncopied`. It stays empty if the value is compact already.
     json: Vec<u8>,
-    /// The keys of the objects that are open in `json`.
-    keys: Vec<Range<usize>>,
+    /// Within a JSON value, the text after the last part that its compact form spells differently.
+    uncopied: Option<&'a [u8]>,
+    /// The keys of the open objects of that value.
+    keys: Vec<Cow<'a, [u8]>>,
 }
 
 impl<'a> Parser<'a> {
     /// Returns the record with which `text` begins, and its length.
     pub fn record(&mut self, text: &'a str) -> Option<(Simple<'a>, usize)> {
         const VALUE: u8 = 1;
-        self.rest = text.as_bytes();
+        (self.rest, self.uncopied) = (text.as_bytes(), None);
         let (mut record, mut seen) = (Simple::default(), 0);
         self.items(*b"{}", |this| {
             let field = match &*this.name()? {
@@ -118,53 +120,59 @@ impl<'a> Parser<'a> {
         if self.rest.starts_with(b"\"") {
             return self.string().map(|text| Some(Data::Text(text)));
         }
-        let mut json = take(&mut self.json);
-        json.clear();
+        self.json.clear();
         self.keys.clear();
-        self.compact(&mut json, 0)?;
-        let data = (json != b"null").then(|| Data::Json(json.clone()));
-        self.json = json;
-        Some(data)
+        self.uncopied = Some(self.rest);
+        self.compact(0)?;
+        let end = before(self.uncopied.take()?, self.rest);
+        let json = if self.json.is_empty() { Cow::Borrowed(end) } else { [&self.json[..], end].concat().into() };
+        Some((*json != *b"null").then_some(Data::Json(json)))
     }
 
-    /// Appends a value as `Value::json` would write it.
-    fn compact(&mut self, out: &mut Vec<u8>, depth: usize) -> Option<()> {
-        let brackets = match self.rest.first()? {
-            b'"' => return self.requote(out),
-            b'{' if depth < DEPTH_MAX => *b"{}",
-            b'[' if depth < DEPTH_MAX => *b"[]",
-            _ => return self.scalar().map(|text| out.extend_from_slice(text)),
-        };
+    /// Reads a value, whose compact form is what `Value::json` would write.
+    fn compact(&mut self, depth: usize) -> Option<()> {
+        match self.rest.first()? {
+            b'"' => self.requote().map(drop),
+            b'{' if depth < DEPTH_MAX => self.compact_object(depth),
+            b'[' if depth < DEPTH_MAX => self.items(*b"[]", |this| this.compact(depth + 1)),
+            _ => self.scalar(),
+        }
+    }
+
+    fn compact_object(&mut self, depth: usize) -> Option<()> {
         let outer_keys = self.keys.len();
-        out.push(brackets[0]);
-        self.items(brackets, |this| {
-            if brackets[0] == b'{' {
-                let start = out.len();
-                this.requote(out)?;
-                this.token(b':')?;
-                let earlier = &this.keys[outer_keys..];
-                if earlier.len() == KEYS_MAX || earlier.iter().any(|key| out[key.clone()] == out[start..]) {
-                    return None;
-                }
-                this.keys.push(start..out.len());
-                out.push(b':');
+        self.items(*b"{}", |this| {
+            let key = this.requote()?;
+            this.token(b':')?;
+            let earlier = &this.keys[outer_keys..];
+            if earlier.len() == KEYS_MAX || earlier.contains(&key) {
+                return None;
             }
-            this.compact(out, depth + 1).map(|()| out.push(b','))
+            this.keys.push(key);
+            this.compact(depth + 1)
         })?;
         self.keys.truncate(outer_keys);
-        out.pop_if(|last| *last == b',');
-        out.push(brackets[1]);
         Some(())
     }
 
-    /// Appends a string with the escapes that serde_json chooses.
-    fn requote(&mut self, out: &mut Vec<u8>) -> Option<()> {
+    /// Reads a string, whose compact form has the escapes that serde_json chooses.
+    #[inline]
+    fn requote(&mut self) -> Option<Cow<'a, [u8]>> {
         let start = self.rest;
-        match self.string()? {
-            Cow::Borrowed(text) => out.extend_from_slice(&start[..text.len() + 2]),
-            Cow::Owned(text) => serde_json::to_writer(out, str::from_utf8(&text).ok()?).ok()?,
+        let text = self.string()?;
+        if let Cow::Owned(unescaped) = &text {
+            self.omit_since(start);
+            serde_json::to_writer(&mut self.json, str::from_utf8(unescaped).ok()?).ok()?;
         }
-        Some(())
+        Some(text)
+    }
+
+    /// Leaves what was read from `start` on out of the compact form of the current JSON value, if there is one.
+    fn omit_since(&mut self, start: &[u8]) {
+        if let Some(uncopied) = &mut self.uncopied {
+            self.json.extend_from_slice(before(uncopied, start));
+            *uncopied = self.rest;
+        }
     }
 
     /// Calls `item` at the start of each item between the brackets.
@@ -188,15 +196,28 @@ impl<'a> Parser<'a> {
     }
 
     /// Skips one byte, and the white space around it.
+    #[inline]
     fn token(&mut self, byte: u8) -> Option<()> {
-        self.rest = skip_space(skip_space(self.rest).strip_prefix(&[byte])?);
+        self.skip_space();
+        self.rest = self.rest.strip_prefix(&[byte])?;
+        self.skip_space();
         Some(())
     }
 
-    /// Reads a number, a boolean or null.
-    fn scalar(&mut self) -> Option<&'a [u8]> {
+    #[inline]
+    fn skip_space(&mut self) {
         let start = self.rest;
-        match start {
+        while let [b' ' | b'\n' | b'\r' | b'\t', rest @ ..] = self.rest {
+            self.rest = rest;
+        }
+        if self.rest.len() < start.len() {
+            self.omit_since(start);
+        }
+    }
+
+    /// Skips a number, a boolean or null.
+    fn scalar(&mut self) -> Option<()> {
+        match self.rest {
             [b't', b'r', b'u', b'e', rest @ ..]
             | [b'f', b'a', b'l', b's', b'e', rest @ ..]
             | [b'n', b'u', b'l', b'l', rest @ ..] => self.rest = rest,
@@ -210,7 +231,7 @@ impl<'a> Parser<'a> {
                 }
             }
         }
-        Some(&start[..start.len() - self.rest.len()])
+        Some(())
     }
 
     /// A fraction stays unread, so that the caller does not find its next token.
@@ -225,13 +246,14 @@ impl<'a> Parser<'a> {
     fn whole_part(&mut self) -> Option<&'a [u8]> {
         let start = self.rest.strip_prefix(b"-").unwrap_or(self.rest);
         self.rest = start.strip_prefix(b"0").or_else(|| skip_digits(start))?;
-        Some(&start[..start.len() - self.rest.len()])
+        Some(before(start, self.rest))
     }
 
     fn base64(&mut self) -> Option<Vec<u8>> {
         decode_base64(&self.string()?)
     }
 
+    #[inline]
     fn string(&mut self) -> Option<Cow<'a, [u8]>> {
         let text = self.rest.strip_prefix(b"\"")?;
         let mut length = 0;
@@ -248,7 +270,8 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Reads the `rest` of a string that began with `plain`.
+    /// Reads the `rest` of a string that began with `plain`. Inlining it would make `string` too large to be inlined.
+    #[inline(never)]
     fn unescape(&mut self, plain: &[u8], mut rest: &'a [u8]) -> Option<Vec<u8>> {
         let mut out = take(&mut self.unescaped);
         out.clear();
@@ -287,18 +310,16 @@ pub(crate) fn decode_base64(text: &[u8]) -> Option<Vec<u8>> {
     STANDARD_NO_PAD.decode(&text[..length]).ok()
 }
 
-fn as_text(bytes: Cow<'_, [u8]>) -> Option<Cow<'_, str>> {
+pub(crate) fn as_text(bytes: Cow<'_, [u8]>) -> Option<Cow<'_, str>> {
     match bytes {
         Cow::Borrowed(bytes) => str::from_utf8(bytes).ok().map(Cow::Borrowed),
         Cow::Owned(bytes) => String::from_utf8(bytes).ok().map(Cow::Owned),
     }
 }
 
-fn skip_space(mut text: &[u8]) -> &[u8] {
-    while let [b' ' | b'\n' | b'\r' | b'\t', rest @ ..] = text {
-        text = rest;
-    }
-    text
+/// Returns what precedes `rest`, with which `text` ends.
+fn before<'a>(text: &'a [u8], rest: &[u8]) -> &'a [u8] {
+    &text[..text.len() - rest.len()]
 }
 
 /// Skips at least one digit.
