@@ -79,7 +79,7 @@ impl Decoder {
         // The length is unknown only if it overflows, and then no allocation could succeed.
         text.reserve(self.0.max_utf8_buffer_length_without_replacement(bytes.len()).unwrap_or(usize::MAX));
         let (result, _) = self.0.decode_to_string_without_replacement(bytes, text, is_last);
-        let (before, cause) = match text[start..].find('\0') {
+        let (before, cause) = match memchr::memchr(0, &text.as_bytes()[start..]) {
             Some(at) => (&text[..start + at], Cause::Nul),
             None if result == DecoderResult::InputEmpty => return Ok(()),
             None => (&text[..], Cause::Malformed { encoding: self.0.encoding().name() }),

@@ -6,6 +6,7 @@ use crate::simple::{Parser, Simple};
 use crate::split::{self, Parts};
 use crate::text::{self, File, Place};
 use crate::yaml::{self, Entry, Kind, Value};
+use memchr::{memchr, memchr_iter, memrchr, memrchr2};
 use serde::de::IgnoredAny;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -43,7 +44,7 @@ pub(crate) fn for_each_record(mut file: text::Reader<'_>, add: &mut dyn Add) -> 
     loop {
         let File { text, start, .. } = &file.part;
         // No token spans two lines, so a truncated record is an unexpected end, and never another error.
-        let end = if file.is_at_end() { text.len() } else { text.rfind(['\n', '\r']).unwrap_or(0) };
+        let end = if file.is_at_end() { text.len() } else { memrchr2(b'\n', b'\r', text.as_bytes()).unwrap_or(0) };
         let mut reader = Reader::new(&text[..end], start, Content::Records);
         let used = reader.records(file.is_at_end(), add)?;
         if file.is_at_end() {
@@ -80,7 +81,7 @@ impl<'a> Reader<'a> {
             parser: Parser::default(),
             place: start.clone(),
             line_start: 0,
-            line_end: text.find('\n').unwrap_or(text.len()),
+            line_end: end_of_line(text, 0),
         }
     }
 
@@ -177,10 +178,11 @@ impl<'a> Reader<'a> {
     }
 
     fn place_at(&mut self, position: usize) -> Place {
-        while position > self.line_end {
-            self.place.line += 1;
-            self.line_start = self.line_end + 1;
-            self.line_end = self.text[self.line_start..].find('\n').map_or(self.text.len(), |at| self.line_start + at);
+        if position > self.line_end {
+            let passed = &self.text.as_bytes()[self.line_end..position];
+            self.place.line += memchr_iter(b'\n', passed).count();
+            self.line_start = self.line_end + memrchr(b'\n', passed).unwrap_or(0) + 1;
+            self.line_end = end_of_line(self.text, position);
         }
         self.place.clone()
     }
@@ -207,4 +209,8 @@ impl<'a> Reader<'a> {
         }
         place.error(SyntaxError::Json { reason })
     }
+}
+
+fn end_of_line(text: &str, position: usize) -> usize {
+    memchr(b'\n', &text.as_bytes()[position..]).map_or(text.len(), |at| position + at)
 }
