@@ -11,10 +11,14 @@ use ottla_record::compression::{self, Compression, CompressionType};
 use ottla_seed_files::entry::Entry;
 use std::io;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
+use std::thread;
 
 /// A block ends with the record that makes it reach this size.
 const BLOCK_BYTES: usize = 128 << 10;
+/// A larger block is written at once, because each copy of a large record costs memory.
+const QUEUED_BLOCK_BYTES_MAX: usize = 4 * BLOCK_BYTES;
+const QUEUED_BLOCKS_MAX: usize = 4;
 /// Smaller blocks are not worth the setup of a compressor.
 const COMPRESSED_BYTES_MIN: usize = 4 << 10;
 /// The size of the records that are sorted at once. Each such window adds a block to every partition that occurs in it.
@@ -62,6 +66,7 @@ fn checksum(bytes: &[u8]) -> [u8; 4] {
     crc.sum().to_be_bytes()
 }
 
+/// Another thread writes the full blocks, so the error of a write may be returned for a later record, or by `finish`.
 #[derive(Debug)]
 pub struct BlockWriter {
     spool: Arc<Spool>,
@@ -69,11 +74,13 @@ pub struct BlockWriter {
     pending: Vec<u8>,
     /// The partition that all pending records name, if there is one.
     partition: Option<i32>,
+    /// Holds the blocks that follow those in `written`.
+    queue: Option<Queue>,
 }
 
 impl BlockWriter {
     pub fn new(spool: Arc<Spool>) -> BlockWriter {
-        BlockWriter { spool, written: Blocks::default(), pending: Vec::new(), partition: None }
+        BlockWriter { spool, written: Blocks::default(), pending: Vec::new(), partition: None, queue: None }
     }
 
     pub fn push(&mut self, record: &Entry<'_>) -> io::Result<()> {
@@ -81,20 +88,60 @@ impl BlockWriter {
         self.written.partition_max = self.written.partition_max.max(record.partition.unwrap_or(0) as usize);
         self.written.records += 1;
         record.encode(&mut self.pending);
-        if self.pending.len() >= BLOCK_BYTES { self.flush() } else { Ok(()) }
+        match self.pending.len() {
+            ..BLOCK_BYTES => Ok(()),
+            BLOCK_BYTES..QUEUED_BLOCK_BYTES_MAX => self.enqueue(),
+            _ => self.flush(),
+        }
     }
 
     pub fn finish(mut self) -> io::Result<Blocks> {
-        if !self.pending.is_empty() {
-            self.flush()?;
-        }
+        self.flush()?;
         Ok(self.written)
     }
 
-    fn flush(&mut self) -> io::Result<()> {
+    fn enqueue(&mut self) -> io::Result<()> {
+        if self.queue.is_none() {
+            self.queue = Queue::start(Arc::clone(&self.spool)).ok();
+        }
+        let Some(queue) = &self.queue else { return self.flush() };
         self.written.encoded_bytes += self.pending.len();
-        self.written.blocks.push((Block::write(&self.spool, &mut self.pending)?, self.partition));
+        let records = std::mem::replace(&mut self.pending, Vec::with_capacity(2 * BLOCK_BYTES));
+        // Sending fails only after a write has failed, and `flush` returns that error.
+        queue.sender.send((records, self.partition)).or_else(|_| self.flush())
+    }
+
+    /// Waits for the queued blocks, and writes the pending records.
+    fn flush(&mut self) -> io::Result<()> {
+        if let Some(queue) = self.queue.take() {
+            self.written.blocks.extend(queue.finish()?);
+        }
+        if !self.pending.is_empty() {
+            self.written.encoded_bytes += self.pending.len();
+            self.written.blocks.push((Block::write(&self.spool, &mut self.pending)?, self.partition));
+        }
         Ok(())
+    }
+}
+
+/// A thread that writes blocks while the next records are parsed. It ends at the first error, or when this is dropped.
+#[derive(Debug)]
+struct Queue {
+    sender: mpsc::SyncSender<(Vec<u8>, Option<i32>)>,
+    thread: thread::JoinHandle<io::Result<Vec<(Block, Option<i32>)>>>,
+}
+
+impl Queue {
+    fn start(spool: Arc<Spool>) -> io::Result<Queue> {
+        let (sender, receiver) = mpsc::sync_channel(QUEUED_BLOCKS_MAX);
+        let write = move |(mut records, partition)| Ok((Block::write(&spool, &mut records)?, partition));
+        let thread = thread::Builder::new().name("spool".into()).spawn(|| receiver.into_iter().map(write).collect())?;
+        Ok(Queue { sender, thread })
+    }
+
+    fn finish(self) -> io::Result<Vec<(Block, Option<i32>)>> {
+        drop(self.sender);
+        self.thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 }
 
@@ -264,6 +311,25 @@ mod tests {
         let in_file = write();
         assert_eq!((in_memory.is_compressed, in_file.is_compressed), (true, false));
         assert!([in_memory, in_file].iter().all(|block| block.read().unwrap() == vec![7; BLOCK_BYTES]));
+    }
+
+    #[test]
+    fn a_large_record_is_written_at_once_and_after_the_queued_ones() {
+        let sizes = [BLOCK_BYTES, BLOCK_BYTES, 10, QUEUED_BLOCK_BYTES_MAX, BLOCK_BYTES + 1, 20];
+        let mut writer = BlockWriter::new(Spool::new());
+        let written = sizes.map(|size| {
+            let value = Some(Field { schema: None, bytes: vec![0; size].into() });
+            writer.push(&Entry { value, ..Entry::default() }).unwrap();
+            writer.written.blocks.len()
+        });
+        assert_eq!(written, [0, 0, 0, 3, 3, 3]);
+        let mut found = Vec::new();
+        let mut collect = |record: &Entry<'_>| {
+            found.push(record.value.as_ref().unwrap().bytes.len());
+            true
+        };
+        writer.finish().unwrap().all().consume_while(&mut collect).unwrap();
+        assert_eq!(found, sizes);
     }
 
     #[test]
