@@ -21,6 +21,7 @@ mod failure;
 mod groups;
 mod load;
 mod notes;
+mod pipeline;
 mod register;
 mod restore;
 mod schemas;

@@ -2,6 +2,7 @@
 //! response is stored once.
 
 use super::failure::Failure;
+use super::pipeline::Pipeline;
 use crate::admin_client::offsets::{self, OffsetSpec};
 use crate::admin_client::{ask, checked};
 use bytes::Bytes;
@@ -20,10 +21,10 @@ use ottla_server::testing::state::seeds::{Seed, Topic};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
 
 const BATCH_BYTES_MAX: i32 = 512 << 10;
-const QUEUED_BATCHES_MAX: usize = 1;
+/// The batches of several partitions fill up at about the same time, and building should continue while they are written.
+const QUEUED_BATCHES_MAX: usize = 8;
 /// How long one batch is retried.
 const BATCH_TIME_MAX: Duration = Duration::from_secs(30);
 const PRODUCE_TIMEOUT_MS: i32 = 4_000;
@@ -61,25 +62,12 @@ impl Writer<'_> {
             written: counts.to_vec(),
         };
         let (records, count) = (self.records(declared), topic.partition_count());
-        // The next batches are built while one is written. Dropping the receiver ends that.
-        let (sender, mut batches) = mpsc::channel(QUEUED_BATCHES_MAX);
-        let building = tokio::task::spawn_blocking(move || {
-            let mut send = |index, batch: Bytes| {
-                let is_large = batch.len() > batcher.bytes_max;
-                sender.blocking_send((index, batch)).map_err(io::Error::other)?;
-                if is_large {
-                    // Each copy of a large record costs memory, so no other is built while this one is queued.
-                    drop(tokio::runtime::Handle::current().block_on(sender.reserve()));
-                }
-                Ok(())
-            };
-            batcher.build(&records, count, &mut send)
-        });
-        while let Some((index, batch)) = batches.recv().await {
+        let mut batches =
+            Pipeline::start(QUEUED_BATCHES_MAX, batcher.bytes_max, move |sink| batcher.build(&records, count, sink));
+        while let Some((index, batch)) = batches.next().await {
             self.send(topic, index as i32, batch).await.map_err(|error| Failure::of(&what, &error))?;
         }
-        let built = building.await.unwrap_or_else(|error| Err(error.into()));
-        built.map_err(|error| Failure::Rejected(format!("{what}: {error}")))
+        batches.finish().await.map_err(|error| Failure::Rejected(format!("{what}: {error}")))
     }
 
     pub(crate) fn batch_bytes_max(&self, topic: &str) -> usize {

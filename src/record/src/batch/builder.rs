@@ -139,6 +139,12 @@ impl BatchBuilder {
         self
     }
 
+    /// Allocates for `bytes` of further records at once, so that the buffer is not copied as it grows.
+    pub fn reserve(&mut self, bytes: usize) -> &mut BatchBuilder {
+        self.records.reserve(bytes);
+        self
+    }
+
     /// Appends at the offset after the last record.
     pub fn append(&mut self, record: Record<'_>) -> &mut BatchBuilder {
         self.append_at(self.next_offset, record)

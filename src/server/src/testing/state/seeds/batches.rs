@@ -15,7 +15,7 @@ use std::ops::Range;
 const OPEN_BYTES_MAX: usize = 16 << 20;
 
 /// Receives a partition and its next batch.
-type Sink<'a> = dyn FnMut(usize, Bytes) -> io::Result<()> + 'a;
+pub type Sink<'a> = dyn FnMut(usize, Bytes) -> io::Result<()> + 'a;
 
 #[derive(Debug)]
 pub struct Batcher {
@@ -67,6 +67,8 @@ impl Batcher {
             }
             if batch.uncompressed_size() + bytes_at_most(record) > self.bytes_max {
                 close(index, batch)?;
+                // A partition that has filled one batch will probably fill the next.
+                batch.reserve(self.bytes_max);
             }
             if batch.is_empty() {
                 batch.producer(self.producer_id, 0, sequence as i32);
