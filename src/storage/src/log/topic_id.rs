@@ -56,6 +56,11 @@ impl Log {
         }
     }
 
+    /// Leaves `partition.metadata` out of the next flush, for a log whose directory name has the topic id.
+    pub(crate) fn skip_topic_id_sync(&mut self) {
+        self.durability.unsynced.forget_file(PARTITION_METADATA);
+    }
+
     /// As [`Self::assign_topic_id`], for a log that was found under a topic's name. A log with records but no id is
     /// rejected, because an earlier topic of that name may have left it. Kafka treats it as stray too. A power cut
     /// causes this only if nothing was flushed, since the first flush covers `partition.metadata`. If the id is corrupt

@@ -46,6 +46,14 @@ impl Unsynced {
         }
     }
 
+    /// Spares the next flush the sync of the file `name`.
+    pub(super) fn forget_file(&mut self, name: &str) {
+        let mut backlog = lock(&self.backlog);
+        if backlog.last_changes.remove(name).is_some() {
+            backlog.by_first_change.retain(|(_, listed)| listed != name);
+        }
+    }
+
     /// Makes the next flush sync and close a segment that holds its files open.
     pub(crate) fn note_roll(&mut self, segment: &Arc<Segment>) {
         self.last_change += 1;

@@ -6,6 +6,7 @@
 //! Invariants
 //! - A kept log is never partly removed: [`KeptLog::give_up`] renames it first.
 //! - A log is reported as intact only if it was opened, and reaches the end that its last owner has recorded.
+//! - The records and the state of a sealed or reported log survive a power cut. A small log may still need a recovery.
 //! - After a crash in [`KeptLog::adopt`], the log is either still kept or the new partition's.
 
 use super::KnownLog;
@@ -21,7 +22,7 @@ use ottla_disk::{OpenMode, Space, Storage};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::notes::deletions::{Deletion, Fate};
 use ottla_metadata::requests::undelete::{KeptLogReport, OpenTransaction};
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -170,20 +171,36 @@ impl KeptLog {
         Ok(KeptLog { topic_id, index, directory, path })
     }
 
-    /// Closes `log`, which is this one, cleanly. Blocks for as long as the disk takes. The log must not be used again.
+    /// Makes `log`, which is from [`Self::of_open`], survive a power cut. Blocks for as long as the disk takes. The log
+    /// must not be used again.
     pub fn seal(&self, storage: &dyn Storage, log: &mut Log, now: Now) -> Result<(), StorageError> {
-        let synced = log.close_clean(now);
+        // Nothing relies on the old id in that file, and `adopt` replaces it.
+        log.skip_topic_id_sync();
+        // Few topics are undeleted, so a small log leaves its derived files to the recovery that would then run.
+        let is_clean = !log.is_quick_to_recover();
+        let synced = if is_clean { log.close_clean(now) } else { log.close_for_recovery(now) };
+        self.record_close(storage, log, synced.map(|()| is_clean), overwrite_unsynced)
+    }
+
+    /// Updates the log's state with `write`. `outcome` says whether the log was closed cleanly, or only flushed.
+    fn record_close(
+        &self,
+        storage: &dyn Storage,
+        log: &mut Log,
+        outcome: Result<bool, StorageError>,
+        write: fn(&dyn Storage, &Path, &[u8]) -> io::Result<()>,
+    ) -> Result<(), StorageError> {
         log.detach_segments();
         let closed = self.closed(storage)?;
-        let sealed = match &synced {
-            Ok(()) => Closed { recovery_point: log.recovery_point(), is_synced: true, ..closed },
+        let sealed = match &outcome {
+            Ok(is_clean) => Closed { recovery_point: log.recovery_point(), is_synced: *is_clean, ..closed },
             Err(error) if error.passes() => closed,
             // After a failed sync, the page cache may show records that the disk does not have.
             Err(_) => Closed { end_offset: None, ..closed },
         };
         let path = self.path.join(CLOSED);
-        let written = storage.write_atomically(&path, sealed.text(self.topic_id).as_bytes());
-        synced.and(written.map_err(|error| StorageError::new(path, error)))
+        let written = write(storage, &path, sealed.text(self.topic_id).as_bytes());
+        outcome.and(written.map_err(|error| StorageError::new(path, error)))
     }
 
     /// Reads the log's state. If that is missing or corrupt, all segments are recovered: the usual cause is a power cut
@@ -265,12 +282,30 @@ impl KeptLog {
             deleted_prefix: log.deleted_prefix().map(|prefix| (prefix.end_offset, prefix.leader_epoch)),
             expired: log.expired(now)?,
         };
-        if closed.is_synced {
-            log.close_clean(now)?;
-        } else {
-            self.seal(&**storage, &mut log, now)?;
-        }
+        self.close_reported(&**storage, &mut log, closed, now)?;
         Ok(report)
+    }
+
+    /// Closes a log that was opened with `closed`, so that what was reported of it survives a power cut.
+    fn close_reported(
+        &self,
+        storage: &dyn Storage,
+        log: &mut Log,
+        closed: Closed,
+        now: Now,
+    ) -> Result<(), StorageError> {
+        if closed.is_synced {
+            return log.close_clean(now);
+        }
+        let end = log.log_end_offset();
+        if log.is_quick_to_recover() && closed.recovery_point == end && closed.end_offset == Some(end) {
+            // The records are flushed, but the process may have been killed before it synced the state.
+            let path = self.path.join(CLOSED);
+            let synced = storage.open(&path, OpenMode::ReadWrite).and_then(|file| file.sync());
+            return synced.and_then(|()| storage.sync_dir(&self.path)).map_err(|it| StorageError::of_sync(path, it));
+        }
+        let outcome = log.close_clean(now).map(|()| true);
+        self.record_close(storage, log, outcome, |storage, path, content| storage.write_atomically(path, content))
     }
 
     /// Makes this the log of a partition of the restored topic. Precondition: the checkpoints have the offsets of
@@ -296,6 +331,21 @@ impl KeptLog {
             _ => Ok(path),
         }
     }
+}
+
+/// Replaces and syncs a file whose content was never synced, but whose directory entry is. A power cut could tear the
+/// old content too, so an atomic write would protect nothing.
+fn overwrite_unsynced(storage: &dyn Storage, path: &Path, content: &[u8]) -> io::Result<()> {
+    let file = match storage.open(path, OpenMode::ReadWrite) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return storage.write_atomically(path, content),
+        opened => opened?,
+    };
+    // Write before truncating, so that a killed process does not leave an empty file.
+    file.write_all_at(content, 0)?;
+    if file.len()? > content.len() as u64 {
+        file.set_len(content.len() as u64)?;
+    }
+    file.sync()
 }
 
 /// Returns the topic ids under which a broker may keep a log of the topic `id`, that with the latest records first.
@@ -332,12 +382,19 @@ mod tests {
     const NOW: Now = Now { mono_ms: 0, wall_ms: 1_700_000_000_000, ahead_ms: 0 };
     const RECORDS: i64 = 20;
 
+    /// With the first of these, a log has several segments. With the second, it is quick to recover.
+    const SEGMENT_BYTES: [u32; 2] = [2_000, 1 << 20];
+
     /// Returns a log with unsynced records that has just been kept.
-    fn kept(disk: &SimStorage) -> (KeptLog, Log) {
+    fn kept(disk: &SimStorage, segment_bytes: u32) -> (KeptLog, Log) {
+        kept_after(disk, segment_bytes, |_| {})
+    }
+
+    fn kept_after(disk: &SimStorage, segment_bytes: u32, prepare: fn(&mut Log)) -> (KeptLog, Log) {
         disk.create_dir_all(Path::new("/d")).unwrap();
         disk.sync_dir(Path::new("/")).unwrap();
         let params = OpenParams { topic_id: Some(OLD), ..OpenParams::default() };
-        let config = LogConfig { segment_bytes: 2_000, ..LogConfig::default() };
+        let config = LogConfig { segment_bytes, ..LogConfig::default() };
         let mut log = Log::open(Arc::new(disk.clone()), Path::new("/d/t-0"), config, params, NOW).unwrap();
         for _ in 0..RECORDS {
             let bytes = BatchBuilder::new(0).append_kv(NOW.wall_ms, None, Some(&[7; 500][..])).build().unwrap();
@@ -346,6 +403,7 @@ mod tests {
             assert!(log.append_group(&[request], 0, NOW)[0].is_ok());
         }
         log.set_high_watermark(RECORDS);
+        prepare(&mut log);
         let closed = Closed::of_open(&log, 0, 0);
         let kept = KeptLog::of_open(disk, &mut log, ("t", 0), OLD, 0, closed).unwrap();
         disk.sync_dir(Path::new("/d")).unwrap();
@@ -360,9 +418,9 @@ mod tests {
     #[test]
     fn a_log_that_a_power_cut_has_shortened_is_never_intact() {
         let mut shortened = 0;
-        for seed in 0..50 {
+        for seed in 0..100 {
             let disk = SimStorage::new();
-            let (kept, log) = kept(&disk);
+            let (kept, log) = kept(&disk, SEGMENT_BYTES[seed as usize % 2]);
             drop(log);
             disk.crash(&mut Rng::from_seed(seed));
             // The first report seals the log, which must not make it look complete.
@@ -378,9 +436,9 @@ mod tests {
 
     #[test]
     fn a_sealed_log_survives_a_power_cut_at_each_step_of_its_adoption() {
-        for step in 0..20 {
+        for (step, segment_bytes) in (0..20).flat_map(|step| SEGMENT_BYTES.map(|bytes| (step, bytes))) {
             let disk = SimStorage::new();
-            let (kept, mut log) = kept(&disk);
+            let (kept, mut log) = kept(&disk, segment_bytes);
             kept.seal(&disk, &mut log, NOW).unwrap();
             drop(log);
             let known = kept.closed(&disk).unwrap().known(0);
@@ -399,9 +457,60 @@ mod tests {
     }
 
     #[test]
+    fn a_sealed_log_stays_intact_through_power_cuts_and_reports() {
+        for seed in 0..100 {
+            let disk = SimStorage::new();
+            let (kept, mut log) = kept(&disk, SEGMENT_BYTES[seed as usize % 2]);
+            let end = log.reported_end();
+            kept.seal(&disk, &mut log, NOW).unwrap();
+            drop(log);
+            let mut rng = Rng::from_seed(seed);
+            for _ in 0..3 {
+                disk.crash(&mut rng);
+                let report = report(&disk, &kept).unwrap();
+                assert!(report.is_intact && report.end == end, "seed {seed}: {report:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_report_survives_a_power_cut_although_the_log_was_flushed_and_never_sealed() {
+        for seed in 0..50 {
+            let disk = SimStorage::new();
+            let (kept, log) = kept_after(&disk, SEGMENT_BYTES[1], |log| log.close_for_recovery(NOW).unwrap());
+            drop(log);
+            assert!(report(&disk, &kept).unwrap().is_intact);
+            disk.crash(&mut Rng::from_seed(seed));
+            assert!(report(&disk, &kept).unwrap().is_intact, "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn a_small_log_is_sealed_without_its_derived_files() {
+        let disk = SimStorage::new();
+        let (kept, mut log) = kept(&disk, SEGMENT_BYTES[1]);
+        let before = disk.syncs();
+        kept.seal(&disk, &mut log, NOW).unwrap();
+        assert!(disk.syncs() - before <= 4, "the segment, two directories and the state");
+        let closed = kept.closed(&disk).unwrap();
+        assert_eq!((closed.recovery_point, closed.is_synced), (RECORDS, false));
+    }
+
+    #[test]
+    fn a_small_log_whose_leader_has_changed_is_sealed_with_its_epochs() {
+        let disk = SimStorage::new();
+        let change_leader = |log: &mut Log| log.assign_epoch_start_offset(1, RECORDS).unwrap();
+        let (kept, mut log) = kept_after(&disk, SEGMENT_BYTES[1], change_leader);
+        kept.seal(&disk, &mut log, NOW).unwrap();
+        drop(log);
+        disk.crash(&mut Rng::from_seed(1));
+        assert!(disk.read(&kept.path.join("leader-epoch-checkpoint")).unwrap().starts_with(b"0\n2\n0 0"));
+    }
+
+    #[test]
     fn only_a_kept_logs_name_has_its_topic_id() {
         let disk = SimStorage::new();
-        let (kept, _) = kept(&disk);
+        let (kept, _) = kept(&disk, SEGMENT_BYTES[0]);
         assert_eq!(kept_topic_id(&kept.path), Some(OLD));
         assert_eq!(kept_topic_id(&kept.give_up(&disk, &mut Rng::from_seed(1)).unwrap()), None);
     }
