@@ -179,14 +179,16 @@ impl ReplicaManager {
                 Purpose::Unknown | Purpose::None => needless.push(entry),
             }
         }
-        let is_done = self.discard_kept(directory, &needless, |_| true).1;
+        let is_done = self.discard_kept(directory, &needless, |_, _| Some(0)).1;
         let mut wanted_bytes = self.missing_bytes(directory);
         for ((_, id, name), entries) in by_age {
             if wanted_bytes == 0 {
                 break;
             }
-            let may_yield = |state: &State| state.held_until_mono_ms <= self.clock.now().mono_ms;
-            let (sizes, _) = self.discard_kept(directory, &entries, may_yield);
+            let yielded_bytes = |log: &KeptLog, state: &State| {
+                (state.held_until_mono_ms <= self.clock.now().mono_ms).then(|| log.size(&*self.storage))
+            };
+            let (sizes, _) = self.discard_kept(directory, &entries, yielded_bytes);
             let bytes: u64 = sizes.iter().sum();
             wanted_bytes = wanted_bytes.saturating_sub(bytes);
             if !sizes.is_empty() {
@@ -222,17 +224,23 @@ impl ReplicaManager {
         space.map_or(0, |space| bytes_to_yield(space, margin_bytes, percent)).max(is_full.into())
     }
 
-    /// The one place that removes kept logs. Returns the sizes of the removed ones, and whether nothing has failed.
-    fn discard_kept(&self, directory: usize, entries: &[Arc<Entry>], may: impl Fn(&State) -> bool) -> (Vec<u64>, bool) {
+    /// The one place that removes kept logs. `select` returns the bytes to count for a log, or `None` if it must stay.
+    /// Returns the bytes of the removed ones, and whether nothing has failed.
+    fn discard_kept(
+        &self,
+        directory: usize,
+        entries: &[Arc<Entry>],
+        select: impl Fn(&KeptLog, &State) -> Option<u64>,
+    ) -> (Vec<u64>, bool) {
         let mut renamed: Vec<(PathBuf, u64)> = Vec::new();
         let mut result = Ok(());
         let mut rng = self.rng.lock().fork();
         for Entry { log, state } in entries.iter().map(|entry| &**entry) {
             let mut state = state.lock();
-            if state.is_gone || !may(&state) {
+            if state.is_gone {
                 continue;
             }
-            let bytes = log.size(&*self.storage);
+            let Some(bytes) = select(log, &state) else { continue };
             match log.give_up(&*self.storage, &mut rng) {
                 Ok(path) => renamed.push((path, bytes)),
                 Err(error) => {
