@@ -296,7 +296,8 @@ impl Log {
             return restore_producer_state(&mut self.producers, &self.files, &self.segments, offsets, now);
         }
         Arc::make_mut(&mut self.epochs).clear();
-        self.write_epochs_unless_disk_full()?;
+        // A missing checkpoint means the same as an empty one, so the file can wait for the next flush.
+        self.durability.epochs_unwritten = true;
         let cleared = self.producers.truncate_fully_and_start_at(&self.files, offset);
         cleared.map_err(|e| self.files.error("producer snapshot", e))?;
         Ok(())

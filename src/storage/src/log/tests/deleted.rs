@@ -52,3 +52,14 @@ fn the_epoch_checkpoint_catches_up_when_segments_are_deleted_or_the_log_is_close
         assert_eq!(checkpointed_starts(&dir), [50, 60]);
     }
 }
+
+#[test]
+fn a_restarted_log_has_no_epoch_checkpoint_until_it_is_flushed() {
+    let dir = TempDir::new().unwrap();
+    let mut log = log_with_a_deletion(&dir);
+    log.truncate_fully_and_start_at(200, None, now(2)).unwrap();
+    assert!(!dir.path().join("topic-0").join(LEADER_EPOCH_CHECKPOINT).exists());
+    log.append_as_leader(&[batch(3, 200, 1000)], AppendOrigin::Client, 3, now(2)).unwrap();
+    log.close_clean(now(2)).unwrap();
+    assert_eq!(checkpointed_starts(&dir), [200]);
+}
