@@ -2,19 +2,22 @@
 
 use bytes::Bytes;
 use ottla_server::testing::state::seeds::batches::Sink;
-use std::io;
+use std::{io, iter};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+/// A partition and its next item, or `None` in a further slot that a large item occupies.
+type Slot = Option<(usize, Bytes)>;
+
 /// Dropping it makes the sink fail, which ends the building.
 pub(super) struct Pipeline {
-    batches: mpsc::Receiver<(usize, Bytes)>,
+    batches: mpsc::Receiver<Slot>,
     building: JoinHandle<io::Result<()>>,
 }
 
 impl Pipeline {
-    /// `build` may be `queued_max` items ahead. Only an item with a large record may exceed `bytes_max`.
+    /// `build` may be `queued_max` items ahead. An item above `bytes_max` counts as several.
     pub(super) fn start(
         queued_max: usize,
         bytes_max: usize,
@@ -29,7 +32,11 @@ impl Pipeline {
 
     /// Returns a partition and its next item. After `None`, the caller must check [`Pipeline::finish`].
     pub(super) async fn next(&mut self) -> Option<(usize, Bytes)> {
-        self.batches.recv().await
+        loop {
+            if let Some(item) = self.batches.recv().await? {
+                return Some(item);
+            }
+        }
     }
 
     /// Returns the error that has ended the building early, if there is one.
@@ -40,12 +47,12 @@ impl Pipeline {
 }
 
 /// Returns once the next batch may be built.
-async fn enqueue(queue: &mpsc::Sender<(usize, Bytes)>, index: usize, batch: Bytes, bytes_max: usize) -> io::Result<()> {
-    let is_large = batch.len() > bytes_max;
-    queue.send((index, batch)).await.map_err(io::Error::other)?;
-    if is_large {
-        // Each copy of a large record costs memory, so no other is built while this one is queued.
-        drop(queue.reserve_many(queue.max_capacity()).await);
+async fn enqueue(queue: &mpsc::Sender<Slot>, index: usize, batch: Bytes, bytes_max: usize) -> io::Result<()> {
+    // Each copy of a large record costs memory. If more empty slots follow it than the queue has, the last one fits only
+    // after the record has been written.
+    let empty_slots = (batch.len().saturating_sub(1) / bytes_max.max(1)).min(queue.max_capacity() + 1);
+    for slot in iter::once(Some((index, batch))).chain(iter::repeat_n(None, empty_slots)) {
+        queue.send(slot).await.map_err(io::Error::other)?;
     }
     Ok(())
 }
@@ -57,15 +64,15 @@ mod tests {
     use std::task::{Context, Poll, Waker};
 
     #[test]
-    fn no_batch_is_built_while_a_large_one_is_queued() {
+    fn no_batch_is_built_while_a_large_one_is_queued_or_written() {
         let context = &mut Context::from_waker(Waker::noop());
-        let (queue, mut batches) = mpsc::channel(4);
+        let (queue, mut batches) = mpsc::channel(2);
         let send = |size| enqueue(&queue, 0, vec![0; size].into(), 100);
         assert!(matches!(pin!(send(100)).poll(context), Poll::Ready(Ok(()))));
-        let mut large = pin!(send(101));
-        for size in [100, 101] {
+        let mut large = pin!(send(1000));
+        for size in [Some(100), Some(1000), None] {
             assert!(large.as_mut().poll(context).is_pending());
-            assert_eq!(batches.try_recv().unwrap().1.len(), size);
+            assert_eq!(batches.try_recv().unwrap().map(|(_, batch)| batch.len()), size);
         }
         assert!(matches!(large.poll(context), Poll::Ready(Ok(()))));
     }
@@ -73,7 +80,7 @@ mod tests {
     #[tokio::test]
     async fn an_error_follows_the_batches_that_were_built_before_it() {
         let mut pipeline = Pipeline::start(1, 100, |sink| {
-            (0..3).try_for_each(|index| sink(index, Bytes::new()))?;
+            (0..3).try_for_each(|index| sink(index, vec![0; 200 * index].into()))?;
             Err(io::Error::other("corrupt"))
         });
         for index in [Some(0), Some(1), Some(2), None] {
