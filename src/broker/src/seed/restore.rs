@@ -44,13 +44,12 @@ pub(crate) async fn restore(
     now_ms: i64,
 ) -> Result<Filled, Failure> {
     let what = format!("{}: the records of {} cannot be written", declared.place, declared.name);
-    let rejected = |error: io::Error| Failure::Rejected(format!("{what}: {error}"));
-    let partitions = writer.by_partition(declared, topic).await.map_err(rejected)?;
     let bytes_max = writer.batch_bytes_max(&declared.name);
     let Some(logs) = &declared.kept_offsets else { return Ok(Filled::Completely) };
     let (all_logs, schema_ids) = (logs.clone(), writer.schema_ids.to_vec());
+    let (records, count) = (writer.records(declared), topic.partition_count());
     let mut chunks = Pipeline::start(QUEUED_CHUNKS_MAX, CHUNK_BYTES + bytes_max, move |sink| {
-        partitions.into_iter().enumerate().try_for_each(|(index, records)| {
+        records.by_partition(count, &schema_ids)?.into_iter().enumerate().try_for_each(|(index, records)| {
             let Some(offsets) = all_logs.get(&(index as i32)).cloned() else { return Ok(()) };
             Remaining { schema_ids: &schema_ids, records, offsets, bytes_max, now_ms, was_full: false }
                 .build(index, sink)
@@ -65,7 +64,7 @@ pub(crate) async fn restore(
             Err(error) => return Err(Failure::of(&what, &ApiError::bare(error))),
         }
     }
-    chunks.finish().await.map_err(rejected)?;
+    chunks.finish().await.map_err(|error| Failure::Rejected(format!("{what}: {error}")))?;
     Ok(Filled::Completely)
 }
 

@@ -79,18 +79,13 @@ impl Writer<'_> {
         usize::try_from(most.min(BATCH_BYTES_MAX)).unwrap_or(0)
     }
 
-    /// Returns the records of each partition.
-    pub(super) async fn by_partition(&self, declared: &Topic, topic: &TopicImage) -> io::Result<Vec<Cursor>> {
-        self.spread_over(declared, topic.partition_count()).await
-    }
-
     /// Returns the records of each partition of a topic that has `count` of them.
     pub(crate) async fn spread_over(&self, declared: &Topic, count: usize) -> io::Result<Vec<Cursor>> {
         let (records, schema_ids) = (self.records(declared), self.schema_ids.to_vec());
         tokio::task::spawn_blocking(move || records.by_partition(count, &schema_ids)).await?
     }
 
-    fn records(&self, declared: &Topic) -> Arc<Blocks> {
+    pub(super) fn records(&self, declared: &Topic) -> Arc<Blocks> {
         self.seed.contents.get(&declared.name).map(|it| Arc::clone(&it.records)).unwrap_or_default()
     }
 
