@@ -1,13 +1,9 @@
 //! Closing a log for a clean shutdown, and renaming its directory when the replica is deleted or replaced.
 
 use super::error::StorageError;
-use super::files::{LEADER_EPOCH_CHECKPOINT, NameOwner, lock};
-use super::flush::FlushScope;
+use super::files::{NameOwner, lock};
 use super::{Log, LogEffect};
 use ottla_base::clock::Now;
-
-/// Up to this size, reading a log again takes less time than creating and syncing its indexes and its snapshot.
-const QUICK_RECOVERY_BYTES_MAX: u64 = 1 << 20;
 
 impl Log {
     /// Writes the files for a clean shutdown: complete indexes, and a producer snapshot at the log end offset. Syncs
@@ -38,34 +34,8 @@ impl Log {
             Err(error) if error.is_disk_full() => Err(error),
             sealed => Ok(sealed?),
         };
-        self.sync_for_close(FlushScope::Everything, now).and(sealed)
-    }
-
-    /// Whether the log is so small that a clean close would cost more than the recovery that it saves.
-    pub(crate) fn is_quick_to_recover(&self) -> bool {
-        self.segments.len() == 1 && self.active.size <= QUICK_RECOVERY_BYTES_MAX
-    }
-
-    /// As [`Self::close_clean`], but without the files that a recovery rebuilds. The log must not be used again,
-    /// and must be opened as after a crash. Precondition: [`Self::is_quick_to_recover`].
-    pub(crate) fn close_for_recovery(&mut self, now: Now) -> Result<(), StorageError> {
-        self.check_online()?;
-        self.abort_cleaning();
-        self.retry_manifest();
-        self.durability.epochs_unwritten = self.durability.epochs_unwritten && self.needs_epoch_checkpoint();
-        self.sync_for_close(FlushScope::Records, now)
-    }
-
-    /// Whether a recovery could get the epochs wrong unless their checkpoint is written. It takes them from the
-    /// batches, and needs the file only where a corrupt batch hides a change of epoch. No epoch precedes 0.
-    fn needs_epoch_checkpoint(&self) -> bool {
-        // An existing file may still list epochs that were truncated.
-        self.epochs.latest_epoch() != Some(0) || self.files.storage.exists(&self.files.path(LEADER_EPOCH_CHECKPOINT))
-    }
-
-    fn sync_for_close(&mut self, scope: FlushScope, now: Now) -> Result<(), StorageError> {
         self.files.sync_failure.check().map_err(|error| self.on_sync_error(error))?;
-        if let Some(request) = self.flush_request_for(self.log_end_offset, scope)? {
+        if let Some(request) = self.flush_request(self.log_end_offset)? {
             request.run().map_err(|error| self.on_sync_error(error))?;
             self.on_flushed(request.token(), now);
         }
@@ -74,7 +44,7 @@ impl Log {
         }
         self.effects.retain(|effect| !matches!(effect, LogEffect::Flush(_)));
         self.release_idle();
-        Ok(())
+        sealed
     }
 
     /// Renames the partition's directory within its log directory, for a deletion or for a future replica that takes

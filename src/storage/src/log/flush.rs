@@ -65,8 +65,8 @@ impl Durability {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FlushScope {
     Everything,
-    /// Used while producers wait for the flush, and for idle logs and small kept ones. It leaves out the offset and
-    /// time indexes of the active segment. A recovery rebuilds those, and a roll or a clean shutdown syncs them.
+    /// Used while producers wait for the flush, and for idle logs. It leaves out the offset and time indexes of the
+    /// active segment. The startup after a crash rebuilds those, and a roll or a clean shutdown syncs them.
     Records,
 }
 

@@ -6,7 +6,7 @@
 //! Invariants
 //! - A kept log is never partly removed: [`KeptLog::give_up`] renames it first.
 //! - A log is reported as intact only if it was opened, and reaches the end that its last owner has recorded.
-//! - The records and the state of a sealed or reported log survive a power cut. A small log may still need a recovery.
+//! - A sealed log is closed cleanly, however small it is. A recovery would truncate a corrupt last batch.
 //! - After a crash in [`KeptLog::adopt`], the log is either still kept or the new partition's.
 
 use super::KnownLog;
@@ -132,6 +132,13 @@ impl Closed {
     }
 }
 
+/// Whether the [`CLOSED`] file that is about to be replaced would survive a power cut.
+#[derive(Clone, Copy)]
+enum OldState {
+    Unsynced,
+    MaybeSynced,
+}
+
 impl KeptLog {
     /// Takes an open log out of service, without a sync. Call [`super::LogManager::settle_gone`] afterwards, and later
     /// [`Self::seal`].
@@ -171,36 +178,32 @@ impl KeptLog {
         Ok(KeptLog { topic_id, index, directory, path })
     }
 
-    /// Makes `log`, which is from [`Self::of_open`], survive a power cut. Blocks for as long as the disk takes. The log
-    /// must not be used again.
+    /// Closes `log`, which is from [`Self::of_open`], cleanly. Blocks for as long as the disk takes. The log must not
+    /// be used again.
     pub fn seal(&self, storage: &dyn Storage, log: &mut Log, now: Now) -> Result<(), StorageError> {
         // Nothing relies on the old id in that file, and `adopt` replaces it.
         log.skip_topic_id_sync();
-        // Few topics are undeleted, so a small log leaves its derived files to the recovery that would then run.
-        let is_clean = !log.is_quick_to_recover();
-        let synced = if is_clean { log.close_clean(now) } else { log.close_for_recovery(now) };
-        self.record_close(storage, log, synced.map(|()| is_clean), overwrite_unsynced)
+        self.close(storage, log, OldState::Unsynced, now)
     }
 
-    /// Updates the log's state with `write`. `outcome` says whether the log was closed cleanly, or only flushed.
-    fn record_close(
-        &self,
-        storage: &dyn Storage,
-        log: &mut Log,
-        outcome: Result<bool, StorageError>,
-        write: fn(&dyn Storage, &Path, &[u8]) -> io::Result<()>,
-    ) -> Result<(), StorageError> {
+    /// Closes `log` cleanly, and records the outcome in its state.
+    fn close(&self, storage: &dyn Storage, log: &mut Log, old: OldState, now: Now) -> Result<(), StorageError> {
+        let synced = log.close_clean(now);
         log.detach_segments();
         let closed = self.closed(storage)?;
-        let sealed = match &outcome {
-            Ok(is_clean) => Closed { recovery_point: log.recovery_point(), is_synced: *is_clean, ..closed },
+        let sealed = match &synced {
+            Ok(()) => Closed { recovery_point: log.recovery_point(), is_synced: true, ..closed },
             Err(error) if error.passes() => closed,
             // After a failed sync, the page cache may show records that the disk does not have.
             Err(_) => Closed { end_offset: None, ..closed },
         };
-        let path = self.path.join(CLOSED);
-        let written = write(storage, &path, sealed.text(self.topic_id).as_bytes());
-        outcome.and(written.map_err(|error| StorageError::new(path, error)))
+        let (path, text) = (self.path.join(CLOSED), sealed.text(self.topic_id));
+        let written = match (old, &synced) {
+            // Only a successful close is sure to have synced the file's directory entry.
+            (OldState::Unsynced, Ok(())) => overwrite_unsynced(storage, &path, text.as_bytes()),
+            _ => storage.write_atomically(&path, text.as_bytes()),
+        };
+        synced.and(written.map_err(|error| StorageError::new(path, error)))
     }
 
     /// Reads the log's state. If that is missing or corrupt, all segments are recovered: the usual cause is a power cut
@@ -282,30 +285,12 @@ impl KeptLog {
             deleted_prefix: log.deleted_prefix().map(|prefix| (prefix.end_offset, prefix.leader_epoch)),
             expired: log.expired(now)?,
         };
-        self.close_reported(&**storage, &mut log, closed, now)?;
-        Ok(report)
-    }
-
-    /// Closes a log that was opened with `closed`, so that what was reported of it survives a power cut.
-    fn close_reported(
-        &self,
-        storage: &dyn Storage,
-        log: &mut Log,
-        closed: Closed,
-        now: Now,
-    ) -> Result<(), StorageError> {
         if closed.is_synced {
-            return log.close_clean(now);
+            log.close_clean(now)?;
+        } else {
+            self.close(&**storage, &mut log, OldState::MaybeSynced, now)?;
         }
-        let end = log.log_end_offset();
-        if log.is_quick_to_recover() && closed.recovery_point == end && closed.end_offset == Some(end) {
-            // The records are flushed, but the process may have been killed before it synced the state.
-            let path = self.path.join(CLOSED);
-            let synced = storage.open(&path, OpenMode::ReadWrite).and_then(|file| file.sync());
-            return synced.and_then(|()| storage.sync_dir(&self.path)).map_err(|it| StorageError::of_sync(path, it));
-        }
-        let outcome = log.close_clean(now).map(|()| true);
-        self.record_close(storage, log, outcome, |storage, path, content| storage.write_atomically(path, content))
+        Ok(report)
     }
 
     /// Makes this the log of a partition of the restored topic. Precondition: the checkpoints have the offsets of
@@ -382,15 +367,11 @@ mod tests {
     const NOW: Now = Now { mono_ms: 0, wall_ms: 1_700_000_000_000, ahead_ms: 0 };
     const RECORDS: i64 = 20;
 
-    /// With the first of these, a log has several segments. With the second, it is quick to recover.
+    /// With the first of these, a log has several segments. With the second, it has one.
     const SEGMENT_BYTES: [u32; 2] = [2_000, 1 << 20];
 
     /// Returns a log with unsynced records that has just been kept.
     fn kept(disk: &SimStorage, segment_bytes: u32) -> (KeptLog, Log) {
-        kept_after(disk, segment_bytes, |_| {})
-    }
-
-    fn kept_after(disk: &SimStorage, segment_bytes: u32, prepare: fn(&mut Log)) -> (KeptLog, Log) {
         disk.create_dir_all(Path::new("/d")).unwrap();
         disk.sync_dir(Path::new("/")).unwrap();
         let params = OpenParams { topic_id: Some(OLD), ..OpenParams::default() };
@@ -403,7 +384,6 @@ mod tests {
             assert!(log.append_group(&[request], 0, NOW)[0].is_ok());
         }
         log.set_high_watermark(RECORDS);
-        prepare(&mut log);
         let closed = Closed::of_open(&log, 0, 0);
         let kept = KeptLog::of_open(disk, &mut log, ("t", 0), OLD, 0, closed).unwrap();
         disk.sync_dir(Path::new("/d")).unwrap();
@@ -474,37 +454,50 @@ mod tests {
     }
 
     #[test]
-    fn a_report_survives_a_power_cut_although_the_log_was_flushed_and_never_sealed() {
-        for seed in 0..50 {
-            let disk = SimStorage::new();
-            let (kept, log) = kept_after(&disk, SEGMENT_BYTES[1], |log| log.close_for_recovery(NOW).unwrap());
-            drop(log);
-            assert!(report(&disk, &kept).unwrap().is_intact);
-            disk.crash(&mut Rng::from_seed(seed));
-            assert!(report(&disk, &kept).unwrap().is_intact, "seed {seed}");
+    fn a_power_cut_at_each_step_of_sealing_leaves_no_short_log_intact() {
+        for segment_bytes in SEGMENT_BYTES {
+            for step in 0..10_000 {
+                let disk = SimStorage::new();
+                let (kept, mut log) = kept(&disk, segment_bytes);
+                disk.stop_at(disk.ops() + step);
+                let is_sealed = kept.seal(&disk, &mut log, NOW).is_ok();
+                drop(log);
+                disk.crash(&mut Rng::from_seed(step));
+                disk.calm();
+                let report = report(&disk, &kept).unwrap_or_default();
+                assert!(!report.is_intact || report.end.offset == RECORDS, "step {step}: {report:?}");
+                if is_sealed {
+                    assert!(report.is_intact, "step {step}: {report:?}");
+                    break;
+                }
+            }
         }
     }
 
     #[test]
-    fn a_small_log_is_sealed_without_its_derived_files() {
+    fn a_report_keeps_the_bytes_and_the_offset_of_a_corrupt_last_batch() {
         let disk = SimStorage::new();
         let (kept, mut log) = kept(&disk, SEGMENT_BYTES[1]);
-        let before = disk.syncs();
         kept.seal(&disk, &mut log, NOW).unwrap();
-        assert!(disk.syncs() - before <= 4, "the segment, two directories and the state");
-        let closed = kept.closed(&disk).unwrap();
-        assert_eq!((closed.recovery_point, closed.is_synced), (RECORDS, false));
+        drop(log);
+        let size = kept.size(&disk);
+        disk.flip_bit(&kept.path.join("00000000000000000000.log"), size - 10, 0).unwrap();
+        assert_eq!((report(&disk, &kept).unwrap().end.offset, kept.size(&disk)), (RECORDS, size));
     }
 
     #[test]
-    fn a_small_log_whose_leader_has_changed_is_sealed_with_its_epochs() {
+    fn a_log_is_adopted_although_a_power_cut_has_emptied_its_topic_id() {
         let disk = SimStorage::new();
-        let change_leader = |log: &mut Log| log.assign_epoch_start_offset(1, RECORDS).unwrap();
-        let (kept, mut log) = kept_after(&disk, SEGMENT_BYTES[1], change_leader);
+        let (kept, mut log) = kept(&disk, SEGMENT_BYTES[1]);
         kept.seal(&disk, &mut log, NOW).unwrap();
         drop(log);
-        disk.crash(&mut Rng::from_seed(1));
-        assert!(disk.read(&kept.path.join("leader-epoch-checkpoint")).unwrap().starts_with(b"0\n2\n0 0"));
+        disk.write_atomically(&kept.path.join("partition.metadata"), b"").unwrap();
+        assert!(report(&disk, &kept).unwrap().is_intact);
+        let known = kept.closed(&disk).unwrap().known(0);
+        kept.adopt(&disk, "u", NEW).unwrap();
+        let (config, params) = (LogConfig::default(), OpenParams::default());
+        let log = known.open(Arc::new(disk), Path::new("/d/u-0"), NEW, config, params, NOW).unwrap();
+        assert_eq!(log.log_end_offset(), RECORDS);
     }
 
     #[test]
