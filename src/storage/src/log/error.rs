@@ -180,6 +180,11 @@ pub(super) fn log_error_of_read(error: ReadError) -> LogError {
 }
 
 impl ReadError {
+    /// Ends a brief search. It names no file, because the locks for a file's path are held during renames.
+    pub(super) fn given_up() -> ReadError {
+        StorageError::new(PathBuf::new(), io::ErrorKind::WouldBlock.into()).into()
+    }
+
     /// Returns the disk error, if that is the cause.
     pub fn storage(&self) -> Option<&StorageError> {
         match self {

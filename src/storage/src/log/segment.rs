@@ -57,6 +57,8 @@ pub(crate) struct Segment {
     /// Whether the largest timestamp is known to match the batches. It is false while the value comes only from the
     /// time index file, which has no checksum.
     is_time_confirmed: AtomicBool,
+    /// Whether the weaker [`Segment::check_max_timestamp`] has run.
+    is_time_checked: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -93,6 +95,7 @@ impl Segment {
             syncing: RwLock::default(),
             checked: Mutex::new(Checked::new(found.log_len)),
             is_time_confirmed: AtomicBool::new(found.log_len == 0),
+            is_time_checked: AtomicBool::new(false),
             indexes: Mutex::new(Indexes::new(base_offset, found)),
         }
     }

@@ -21,6 +21,7 @@ impl Segment {
             last: start,
             buffer: Vec::new(),
             buffer_start: start,
+            is_brief: false,
         })
     }
 
@@ -42,6 +43,8 @@ pub(crate) struct HeaderScan<'a> {
     last: u64,
     buffer: Vec<u8>,
     buffer_start: u64,
+    /// Whether to give up at corruption, because the search for the next intact batch can read megabytes.
+    pub is_brief: bool,
 }
 
 /// The read size of a [`HeaderScan`].
@@ -73,6 +76,9 @@ impl HeaderScan<'_> {
             }
             Err(error) => error.to_string(),
         };
+        if self.is_brief {
+            return Err(ReadError::given_up());
+        }
         let from = (self.last, position);
         let next = next_intact_batch(self.file.as_ref(), from, self.limit, self.next_offset, REACH);
         self.position = next.map_err(|e| self.segment.error(e))?.unwrap_or(self.limit);

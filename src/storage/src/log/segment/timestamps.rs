@@ -1,12 +1,15 @@
 //! The largest timestamp of a segment, its age, and searches by time.
 //!
-//! The time index has no checksum, so it is compared with the batches before retention relies on it.
+//! The time index has no checksum, so its last entry is compared with the batches before retention or the search for the
+//! largest timestamp relies on it.
 
 use super::Segment;
 use super::indexes::TimestampOffset;
 use crate::log::error::{Impact, ReadError, StorageError};
 use crate::log::files::{TIME_INDEX_SUFFIX, lock};
 use crate::log::index::TimeEntry;
+use crate::log::reader::BatchPosition;
+use std::cmp::Reverse;
 use std::io;
 use std::sync::atomic::Ordering;
 
@@ -22,36 +25,75 @@ impl Segment {
         let max = self.max_timestamp()?;
         let start = if max.timestamp < 0 { 0 } else { self.position_of(max.offset, self.size())?.unwrap_or(0) };
         self.is_time_confirmed.store(false, Ordering::Release);
+        self.is_time_checked.store(false, Ordering::Release);
         self.raise_max_timestamp(start).map(drop)
+    }
+
+    /// Returns the largest timestamp of the intact batches in the first `size` bytes, without the time index.
+    pub(crate) fn scan_max_timestamp(&self, size: u64) -> Result<TimestampOffset, ReadError> {
+        self.raised(TimestampOffset { timestamp: -1, offset: self.base_offset }, (0, size))
+    }
+
+    /// Returns `max`, or the intact batch between two positions that outranks it.
+    fn raised(&self, mut max: TimestampOffset, (start, size): (u64, u64)) -> Result<TimestampOffset, ReadError> {
+        let mut scan = self.scan(start, size)?;
+        while let Some(batch) = scan.next_intact()? {
+            let of_batch =
+                TimestampOffset { timestamp: batch.header.max_timestamp, offset: batch.header.last_offset() };
+            if outranks(of_batch, max) && self.is_intact(&batch)? {
+                max = of_batch;
+            }
+        }
+        Ok(max)
     }
 
     /// Raises the largest timestamp to that of the intact batches from `start` on. Returns whether it has changed.
     fn raise_max_timestamp(&self, start: u64) -> Result<bool, ReadError> {
-        let mut max = self.max_timestamp()?;
-        let mut scan = self.scan(start, self.size())?;
-        while let Some(batch) = scan.next_intact()? {
-            if batch.header.max_timestamp > max.timestamp && self.is_intact(&batch)? {
-                max = TimestampOffset { timestamp: batch.header.max_timestamp, offset: batch.header.last_offset() };
-            }
-        }
-        // Never lower the value, because the log's owner may have appended a newer batch meanwhile.
+        // The size is read first, so that a concurrent append does not look like a batch that the index has missed.
+        let size = self.size();
+        let before = self.max_timestamp()?;
+        let max = self.raised(before, (start, size))?;
+        // The log's owner may have appended a newer batch meanwhile, or truncated the one of `before`.
         let known = &mut lock(&self.indexes).max_timestamp;
-        Ok(known.as_mut().filter(|known| known.timestamp < max.timestamp).map(|known| *known = max).is_some())
+        Ok(known.as_mut().filter(|known| max != before && outranks(max, **known)).map(|known| *known = max).is_some())
     }
 
-    /// Makes sure that no batch is newer than the time index says: the index has no checksum, and retention deletes by
-    /// it. This usually reads one batch, the one that the last entry names, and only once.
+    /// Returns the batch at the offset of `max`, if it has that timestamp.
+    pub(crate) fn batch_of(&self, max: TimestampOffset) -> Option<BatchPosition> {
+        self.locate(max.offset, self.size()).ok().flatten().filter(|batch| batch.header.max_timestamp == max.timestamp)
+    }
+
+    pub(crate) fn is_time_checked(&self) -> bool {
+        self.is_time_confirmed() || self.is_time_checked.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn is_time_confirmed(&self) -> bool {
+        self.is_time_confirmed.load(Ordering::Acquire)
+    }
+
+    /// Runs [`Segment::confirm_max_timestamp`] only if the last entry of the time index does not match its batch. That
+    /// scans an entire segment if its timestamps do not increase, which is too much for every segment of a log.
+    pub(crate) fn check_max_timestamp(&self) -> Result<(), StorageError> {
+        if self.batch_of(self.max_timestamp()?).is_none() {
+            self.confirm_max_timestamp()?;
+        }
+        self.is_time_checked.store(true, Ordering::Release);
+        Ok(())
+    }
+
+    /// Makes sure that no batch is newer than the time index says, and that no earlier batch is as new: the index has no
+    /// checksum, and retention deletes by it. This usually reads the few batches of the last two entries, and only once.
     pub(crate) fn confirm_max_timestamp(&self) -> Result<(), StorageError> {
-        if self.is_time_confirmed.load(Ordering::Acquire) {
+        if self.is_time_confirmed() {
             return Ok(());
         }
         let max = self.max_timestamp()?;
-        let named = self.locate(max.offset, self.size()).ok().flatten();
-        let named = named.filter(|batch| batch.header.max_timestamp == max.timestamp);
-        match self.raise_max_timestamp(named.map_or(0, |batch| batch.position)) {
+        // A corrupt offset may name a later batch with the same timestamp, so the scan begins at the previous entry.
+        let previous = self.position_for_timestamp(max.timestamp.saturating_sub(1), self.base_offset).unwrap_or(0);
+        match self.raise_max_timestamp(self.batch_of(max).map_or(0, |batch| batch.position.min(previous))) {
             Ok(true) => tracing::warn!(
-                "The time index {} is corrupt. Retention uses the timestamps of the records instead, so no action is \
-                 needed. If this recurs, check the disk.",
+                "The time index {} is corrupt. The largest timestamp is taken from the records instead, so no action \
+                 is needed. If this recurs, check the disk.",
                 self.files.path(&self.name(TIME_INDEX_SUFFIX)).display()
             ),
             // The records of a file that has vanished are lost already, and must not stop retention.
@@ -126,4 +168,9 @@ impl Segment {
         };
         find().map_err(|e| self.error(e))
     }
+}
+
+/// Whether `one` has the larger timestamp, or the same one at an earlier offset.
+fn outranks(one: TimestampOffset, other: TimestampOffset) -> bool {
+    (one.timestamp, Reverse(one.offset)) > (other.timestamp, Reverse(other.offset))
 }

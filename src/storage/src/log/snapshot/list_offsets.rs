@@ -9,16 +9,15 @@ use super::LogSnapshot;
 use crate::log::error::ReadError;
 use crate::log::integrity::segment_check::SegmentCheck;
 use crate::log::reader::out_of_memory;
-use crate::log::segment::Segment;
 use ottla_base::work_memory::{self, Denied};
 use ottla_record::batch::{BatchError, BatchHeader, RecordStream, legacy};
-use std::io;
+use std::collections::BTreeMap;
 
 /// The most segments that a lookup on a data worker looks at.
 const SEGMENTS_MAX: usize = 64;
 /// The most bytes of a segment that a brief search passes or reads.
 const BRIEF_BYTES: u64 = 128 << 10;
-/// The most bytes that a brief search decompresses from a batch.
+/// The most bytes that a brief search decompresses. It reads the records of only one batch.
 const BRIEF_DECOMPRESSED_BYTES: usize = 256 << 10;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -29,9 +28,13 @@ enum Effort {
 
 impl Effort {
     /// Ends a brief search unless the next step `is_cheap`.
-    fn require(self, segment: &Segment, is_cheap: impl FnOnce() -> bool) -> Result<(), ReadError> {
-        let may_continue = self == Effort::Full || is_cheap();
-        if may_continue { Ok(()) } else { Err(segment.error(io::ErrorKind::WouldBlock.into()).into()) }
+    fn require(self, is_cheap: impl FnOnce() -> bool) -> Result<(), ReadError> {
+        if self == Effort::Full || is_cheap() { Ok(()) } else { Err(ReadError::given_up()) }
+    }
+
+    /// Ends a brief search.
+    fn require_full(self) -> Result<(), ReadError> {
+        self.require(|| false)
     }
 }
 
@@ -93,7 +96,7 @@ impl LogSnapshot {
     fn find_timestamp(&self, timestamp: i64, effort: Effort) -> Result<Option<TimestampAndOffset>, ReadError> {
         let mut found = None;
         for check in (0..self.segments.len()).map(|index| self.segment_check(index)) {
-            effort.require(check.segment, || check.size == 0 || check.segment.cached_largest_timestamp().is_some())?;
+            effort.require(|| check.size == 0 || check.segment.cached_largest_timestamp().is_some())?;
             // Skip empty segments, whose largest timestamp would be the file's modification time.
             if check.size == 0 || check.segment.largest_timestamp()? < timestamp {
                 continue;
@@ -102,7 +105,7 @@ impl LogSnapshot {
             found = self.find_record(
                 &check,
                 (start, effort),
-                |header| header.max_timestamp >= timestamp,
+                |header| header.max_timestamp >= timestamp && header.last_offset() >= self.log_start_offset,
                 |offset, time| time >= timestamp && offset >= self.log_start_offset,
             )?;
             if found.is_none() {
@@ -134,26 +137,51 @@ impl LogSnapshot {
     }
 
     fn find_max_timestamp(&self, effort: Effort) -> Result<Option<TimestampAndOffset>, ReadError> {
-        let mut best: Option<(usize, i64, i64)> = None;
-        for (index, segment) in self.segments.iter().enumerate() {
-            effort.require(segment, || segment.cached_largest_timestamp().is_some())?;
-            let max = segment.max_timestamp()?;
-            if best.is_none_or(|(_, timestamp, _)| max.timestamp > timestamp) {
-                best = Some((index, max.timestamp, max.offset));
+        // The real maxima of the segments whose time index states a timestamp that no batch has.
+        let mut scanned = BTreeMap::new();
+        let found = loop {
+            let max_of =
+                |index: usize| scanned.get(&index).copied().map_or_else(|| self.segments[index].max_timestamp(), Ok);
+            let mut best: Option<(usize, i64)> = None;
+            for (index, segment) in self.segments.iter().enumerate() {
+                effort.require(|| segment.cached_largest_timestamp().is_some())?;
+                if !segment.is_time_checked() {
+                    effort.require_full()?;
+                    segment.check_max_timestamp()?;
+                }
+                let timestamp = max_of(index)?.timestamp;
+                if best.is_none_or(|(_, best)| timestamp > best) {
+                    best = Some((index, timestamp));
+                }
             }
-        }
-        let Some((index, timestamp, offset)) = best else { return Ok(None) };
-        let check = self.segment_check(index);
-        let mut found = None;
-        if check.size > 0 {
-            // An unreadable index costs a scan, but does not fail the search.
-            let start = check.segment.position_near(offset).unwrap_or(0);
-            let batch_matches = |header: &BatchHeader| header.max_timestamp == timestamp;
-            found = self.find_record(&check, (start, effort), batch_matches, |_, time| time == timestamp)?;
-        }
-        if found.is_none() {
-            self.fail_if_lost(offset.max(self.log_start_offset)..check.bound)?;
-        }
+            let Some((index, _)) = best else { return Ok(None) };
+            let check = self.segment_check(index);
+            if !check.segment.is_time_confirmed() {
+                effort.require_full()?;
+                check.segment.confirm_max_timestamp()?;
+            }
+            let max = max_of(index)?;
+            if check.size > 0 {
+                // An unreadable index costs a scan, but does not fail the search.
+                let start = check.segment.position_near(max.offset).unwrap_or(0);
+                let batch_matches = |header: &BatchHeader| header.max_timestamp == max.timestamp;
+                let found =
+                    self.find_record(&check, (start, effort), batch_matches, |_, time| time == max.timestamp)?;
+                if found.is_some() {
+                    break found;
+                }
+            }
+            self.fail_if_lost(max.offset.max(self.log_start_offset)..check.bound)?;
+            if check.size == 0 || scanned.contains_key(&index) {
+                break None;
+            }
+            effort.require_full()?;
+            // The index is right if the batch was appended after this snapshot, or compaction has emptied it.
+            if check.segment.batch_of(max).is_some() {
+                break None;
+            }
+            scanned.insert(index, check.segment.scan_max_timestamp(check.size)?);
+        };
         // The newest records may be lost.
         self.fail_if_lost_before(self.log_end_offset)?;
         Ok(found)
@@ -168,11 +196,12 @@ impl LogSnapshot {
     ) -> Result<Option<TimestampAndOffset>, ReadError> {
         let segment = check.segment;
         let brief_end = check.size.min(start + BRIEF_BYTES);
-        effort.require(segment, || check.is_checked(&(start..brief_end)))?;
+        effort.require(|| check.is_checked(&(start..brief_end)))?;
         let limit = if effort == Effort::Brief { BRIEF_DECOMPRESSED_BYTES } else { usize::MAX };
         let mut scan = segment.scan(start, check.size)?;
+        scan.is_brief = effort == Effort::Brief;
         while let Some(batch) = scan.next_intact()? {
-            effort.require(segment, || batch.position + batch.header.size_in_bytes() as u64 <= brief_end)?;
+            effort.require(|| batch.position + batch.header.size_in_bytes() as u64 <= brief_end)?;
             if !batch_matches(&batch.header) {
                 continue;
             }
@@ -187,7 +216,7 @@ impl LogSnapshot {
             }
             let searched = scan.with_batch(&batch, |bytes| first_record(&batch.header, bytes, limit, &record_matches));
             match searched?.flatten() {
-                Ok(None) => {}
+                Ok(None) => effort.require_full()?,
                 Ok(found) => return Ok(found),
                 Err(BatchError::TooLarge { limit }) => {
                     return Err(segment.error(out_of_memory(Denied::TooLarge { limit_bytes: limit })).into());
@@ -195,7 +224,7 @@ impl LogSnapshot {
                 Err(error) => return Err(segment.corrupt(batch.position, error.to_string())),
             }
         }
-        effort.require(segment, || brief_end == check.size)?;
+        effort.require(|| brief_end == check.size)?;
         check.check(start..check.size)?;
         Ok(None)
     }

@@ -808,6 +808,43 @@ fn no_flipped_bit_in_a_time_index_expires_a_segment() {
 }
 
 #[test]
+fn no_flipped_bit_in_a_time_index_changes_the_record_with_the_largest_timestamp() {
+    let mut intact = World::new(plain());
+    for times in [[1, 2, 3, 4, 5, 9, 4, 9, 9, 9], [3, 8, 8, 2, 9, 9, 1, 1, 1, 1], [1, 2, 3, 4, 5, 6, 7, 8, 8, 8]] {
+        for time in times {
+            intact.append(BatchBuilder::new(0).append_kv(TIME + time, None, Some(b"a value")));
+        }
+        intact.roll();
+    }
+    intact.append(BatchBuilder::new(0).append_kv(TIME, None, Some(b"a value")));
+    intact.restart(true, |_| {});
+    for index in [0, 10, 20].map(|base| path(base, ".timeindex")) {
+        let size = intact.disk.read(&index).unwrap().len() as u64;
+        assert!(size >= 24);
+        for (byte, bit) in (size - 24..size).flat_map(|byte| (0..8).map(move |bit| (byte, bit))) {
+            let case = format!("bit {bit} of byte {byte} in {index:?}");
+            let log = intact.restart(true, |disk| disk.flip_bit(&index, byte, bit).unwrap()).log.snapshot();
+            // This loads the largest timestamps, as a brief search requires.
+            assert_eq!(log.offset_for_timestamp(i64::MAX).unwrap(), None, "{case}");
+            assert_eq!(log.search_briefly(None), None, "{case}");
+            let found = log.max_timestamp_offset().unwrap();
+            assert_eq!(found.map(|it| (it.offset, it.timestamp)), Some((5, TIME + 9)), "{case}");
+            assert!(log.search_briefly(None).is_none_or(|brief| brief == found), "{case}");
+        }
+    }
+}
+
+#[test]
+fn a_brief_search_gives_up_at_a_corrupt_header() {
+    let mut world = World::filled(LogConfig { index_interval_bytes: 1 << 20, ..plain() });
+    let log = world.log.snapshot();
+    assert!(log.search_briefly(Some(TIME + 5)).is_some());
+    world.disk.flip_bit(&path(0, ".log"), 2 * world.batch_size() + 16, 3).unwrap();
+    assert_eq!(log.search_briefly(Some(TIME + 5)), None);
+    assert_eq!(log.offset_for_timestamp(TIME + 5).unwrap().map(|it| it.offset), Some(5));
+}
+
+#[test]
 fn corrupt_leader_epochs_are_rebuilt_with_and_without_a_checksum() {
     let (mut intact, file) = (World::filled(plain()), Path::new(DIR).join("leader-epoch-checkpoint"));
     let written = String::from_utf8(intact.restart(true, |_| {}).disk.read(&file).unwrap()).unwrap();

@@ -457,6 +457,19 @@ fn a_brief_search_gives_up_before_much_work() {
 }
 
 #[test]
+fn a_brief_search_reads_the_records_of_one_batch() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open(&dir, LogConfig::default(), OpenParams::default());
+    let mut overstated = BatchBuilder::new(0);
+    overstated.max_timestamp(2000).append_kv(1000, None, Some(b"value"));
+    append(&mut log, AppendBatch::new(&overstated.build().unwrap()).unwrap());
+    append(&mut log, batch(1, 10, 2000));
+    let view = log.snapshot();
+    assert_eq!(view.search_briefly(Some(2000)), None);
+    assert_eq!(view.offset_for_timestamp(2000).unwrap().map(|it| it.offset), Some(1));
+}
+
+#[test]
 fn a_brief_search_leaves_the_check_of_old_batches_to_the_full_one() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(&dir, LogConfig::default(), OpenParams::default());
