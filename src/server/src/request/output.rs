@@ -7,6 +7,7 @@
 //! bytes. Data that is not in the page cache is read on the blocking pool: a disk never blocks the other connections of
 //! a worker.
 
+use super::read_ahead::ReadAhead;
 use crate::limits::budget::Budget;
 use crate::limits::disk_reads;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -160,6 +161,7 @@ pub struct Output {
     caching: Option<JoinHandle<io::Result<()>>>,
     /// Whether such a read has failed, or its pages were evicted at once. The rest of the output is then copied.
     cannot_cache: bool,
+    read_ahead: ReadAhead,
 }
 
 impl Output {
@@ -177,6 +179,7 @@ impl Output {
             cached: 0,
             caching: None,
             cannot_cache: false,
+            read_ahead: ReadAhead::default(),
         }
     }
 
@@ -249,6 +252,9 @@ impl Output {
             let is_cached = |at: u64| file.read_at_now(&mut [0], at).map(|read| read == Some(1));
             if is_cached(position)? && is_cached(position + len as u64 - 1)? {
                 self.cached = len;
+                if was_read {
+                    self.read_ahead.start(file, position + len as u64);
+                }
             } else if was_read || self.cannot_cache {
                 self.cannot_cache = true;
                 break;
@@ -272,6 +278,7 @@ impl Output {
                 let file = file.as_std().ok_or(io::ErrorKind::Unsupported)?;
                 let n = send_file(socket, file, position, self.cached)?;
                 self.cached -= n;
+                self.read_ahead.on_sent(n);
                 *len -= n;
                 if *len == 0 {
                     self.pop();
@@ -574,14 +581,8 @@ mod tests {
     async fn large_ranges_are_sent_without_a_buffer_and_a_truncated_file_is_an_error() {
         let content = pattern(2 * CACHED_MAX + SENDFILE_MIN + 7, 5);
         let (dir, file) = segment(&content);
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut near = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (mut near, reader) = connect().await;
         ottla_os::socket::configure_accepted(&near, Some(10_000)).unwrap();
-        let (mut far, _) = listener.accept().await.unwrap();
-        let reader = tokio::spawn(async move {
-            let mut got = Vec::new();
-            far.read_to_end(&mut got).await.map(|_| got).unwrap()
-        });
         let mut output = Output::new(&Budget::new(1 << 20));
         let push = |output: &mut Output| {
             output.push(Part::Bytes(Bytes::from_static(b"head")));
@@ -755,6 +756,25 @@ mod tests {
         attempts: AtomicUsize,
     }
 
+    impl Evicted {
+        fn new(file: &Arc<dyn File>, can_cache: bool) -> Arc<Evicted> {
+            let [cached_end, attempts] = Default::default();
+            Arc::new(Evicted { file: Arc::clone(file), can_cache, cached_end, attempts })
+        }
+    }
+
+    /// Returns a socket, and a task that reads from its peer until it is closed.
+    async fn connect() -> (TcpStream, JoinHandle<Vec<u8>>) {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let near = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (mut far, _) = listener.accept().await.unwrap();
+        let reader = tokio::spawn(async move {
+            let mut got = Vec::new();
+            far.read_to_end(&mut got).await.map(|_| got).unwrap()
+        });
+        (near, reader)
+    }
+
     impl File for Evicted {
         fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
             assert!(!self.can_cache || !SENDS_FILES, "the range is copied");
@@ -800,15 +820,8 @@ mod tests {
         let content = pattern(3 * CACHED_MAX, 9);
         let (_dir, file) = segment(&content);
         for (can_cache, attempts) in [(true, 3), (false, 1)] {
-            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-            let mut near = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-            let (mut far, _) = listener.accept().await.unwrap();
-            let reader = tokio::spawn(async move {
-                let mut got = Vec::new();
-                far.read_to_end(&mut got).await.map(|_| got).unwrap()
-            });
-            let file =
-                Arc::new(Evicted { file: Arc::clone(&file), can_cache, cached_end: 0.into(), attempts: 0.into() });
+            let (mut near, reader) = connect().await;
+            let file = Evicted::new(&file, can_cache);
             let mut output = Output::new(&Budget::new(1 << 20));
             output.push(Part::Bytes(Bytes::from_static(b"head")));
             output.push(Part::FileRange { file: file.clone(), position: 7, len: content.len() - 7 });
@@ -819,6 +832,39 @@ mod tests {
             assert!(reader.await.unwrap() == [b"head", &content[7..]].concat());
             assert_eq!(file.attempts.load(Ordering::Relaxed), if SENDS_FILES { attempts } else { 0 });
         }
+    }
+
+    /// Fetches `count` ranges of 1 MiB from an evicted file, each `step` MiB after the one before. Returns how many of
+    /// them were missing, and how many MiB were read from disk.
+    async fn fetch_evicted(count: usize, step: usize) -> (usize, usize) {
+        let (_dir, file) = segment(&[]);
+        file.set_len((count * step * CACHED_MAX) as u64).unwrap();
+        let file = Evicted::new(&file, true);
+        let (mut near, reader) = connect().await;
+        let mut output = Output::new(&Budget::new(1 << 20));
+        let mut missing = 0;
+        for position in (0..count).map(|index| index * step * CACHED_MAX) {
+            missing += usize::from(file.cached_end.load(Ordering::Relaxed) < position + CACHED_MAX);
+            output.push(Part::FileRange { file: file.clone(), position: position as u64, len: CACHED_MAX });
+            while !output.is_empty() {
+                std::future::poll_fn(|cx| output.poll_send(cx, &mut near)).await.unwrap();
+            }
+            output.read_ahead.finish().await;
+        }
+        drop(near);
+        assert_eq!(reader.await.unwrap().len(), count * CACHED_MAX);
+        (missing, file.attempts.load(Ordering::Relaxed))
+    }
+
+    #[tokio::test]
+    async fn a_sequential_reader_finds_most_ranges_read_ahead() {
+        // Six ranges earn the first readahead. After them, one of seven is missing.
+        assert_eq!(fetch_evicted(6 + 3 * 7, 1).await, if SENDS_FILES { (6 + 3, 27) } else { (27, 0) });
+    }
+
+    #[tokio::test]
+    async fn a_reader_that_seeks_wastes_no_more_than_it_reads() {
+        assert_eq!(fetch_evicted(19, 10).await, (19, if SENDS_FILES { 19 + 18 } else { 0 }));
     }
 
     #[test]
