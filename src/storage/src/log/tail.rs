@@ -11,6 +11,7 @@
 use super::files::lock;
 use bytes::Bytes;
 use crossbeam_queue::SegQueue;
+use ottla_os::socket::SENDS_FILES;
 use ottla_record::batch::RECORD_BATCH_OVERHEAD;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -22,6 +23,8 @@ const TAIL_BATCHES: usize = 64;
 const OVERHEAD_BYTES: usize = 384;
 /// The largest batch that is worth a copy. Larger ones are read from the page cache.
 const COPY_BYTES_MAX: usize = 4 << 10;
+/// The largest produced batch that is cached. A larger one costs less to send from the page cache, with `sendfile`.
+const PRODUCED_BYTES_MAX: usize = if SENDS_FILES { 64 << 10 } else { usize::MAX };
 /// A response is charged for its length, but keeps its batches' buffers until a slow client has read it. So a read uses
 /// the file if these buffers exceed this multiple of its length, plus [`LENT_EXTRA_BYTES`].
 const LENT_FACTOR: usize = 8;
@@ -58,7 +61,9 @@ impl Cached {
     /// Returns `None` if the batch is too large for the cache.
     fn new(serial: u64, contents: Contents<'_>, pinned_max: usize) -> Option<Cached> {
         let (parts, pinned) = match contents {
-            Contents::Produced { header, payload, pinned } if pinned <= pinned_max => {
+            Contents::Produced { header, payload, pinned }
+                if pinned <= pinned_max && payload.len() <= PRODUCED_BYTES_MAX =>
+            {
                 ([Bytes::from_owner(*header), payload.clone()], pinned)
             }
             Contents::Replicated(batch) if batch.len() <= pinned_max.min(COPY_BYTES_MAX) => {
@@ -164,15 +169,20 @@ impl Tail {
         let serial = ring.first_serial() + at as u64;
         let cached_at = ring.cached.iter().rposition(|cached| cached.serial < serial).map_or(0, |older| older + 1);
         let mut lent_bytes = 0;
-        for ((next, cached), serial) in ring.batches.range(at..).zip(ring.cached.range(cached_at..)).zip(serial..) {
+        let mut contents = ring.cached.range(cached_at..);
+        for (next, serial) in ring.batches.range(at..).zip(serial..) {
             let size = next.size as usize;
             if next.segment != batch.segment
                 || next.last_offset >= upper_bound
-                || cached.serial != serial
                 || (hit.len > 0 && hit.len + size > max_bytes)
             {
                 break;
             }
+            // The reader must get as much as it would from the file.
+            let Some(cached) = contents.next().filter(|cached| cached.serial == serial) else {
+                hit.len = 0;
+                break;
+            };
             cached.parts.iter().filter(|b| !b.is_empty()).cloned().for_each(&mut collect);
             hit.len += size;
             lent_bytes += cached.charge;

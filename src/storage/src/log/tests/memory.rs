@@ -68,6 +68,19 @@ fn a_follower_keeps_no_response_and_serves_small_batches_from_memory() {
 }
 
 #[test]
+fn a_large_produced_batch_is_read_from_the_file_together_with_those_before_it() {
+    let (frames, mut log) = (Frames::default(), open(&Arc::new(TailCache::new(16 << 20))));
+    frames.produce(&mut log, 100);
+    let large = [AppendBatch::new(&frames.batch(0, 100_000)).unwrap()];
+    log.append_as_leader(&large, AppendOrigin::Client, EPOCH, now(1)).unwrap();
+    drop(large);
+    let plan = read(&mut log, 0);
+    assert_eq!(offsets(&plan.read_all().unwrap()), [(0, 0), (1, 1)]);
+    let is_in_file = matches!(plan.parts[0], PlanPart::FileRange { .. });
+    assert_eq!((is_in_file, frames.allocated()), if ottla_os::socket::SENDS_FILES { (true, 1) } else { (false, 2) });
+}
+
+#[test]
 fn small_batches_are_charged_for_their_bookkeeping() {
     const LIMIT: usize = 16 << 10;
     for count in [2, 20] {
