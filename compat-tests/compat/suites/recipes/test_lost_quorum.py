@@ -95,7 +95,11 @@ def recover(home: Path, name: str, set_up: str, rejoin: str) -> None:
     assert a.run("ls /var/lib/ottla/__cluster_metadata-0.*-stray/quorum-state")
     for machine in (b, c):
         machine.run(rejoin)
-    with launched(a, b, c, d):
+    with contextlib.ExitStack() as nodes:
+        # The manual's order: the empty controllers would form a new quorum if the recovered one refused connections.
+        nodes.enter_context(launched(a))
+        assert eventually(lambda: listens("a", 9093))
+        nodes.enter_context(launched(b, c, d))
         wait_until_served(a, b, c, d)
         for machine in (b, c) if name == "dynamic" else ():
             appoint(machine)

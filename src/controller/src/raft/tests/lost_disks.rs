@@ -283,6 +283,22 @@ fn a_recovered_quorum_trusts_the_survivor_only_once() {
 }
 
 #[test]
+fn a_survivor_that_starts_too_late_reports_the_new_quorum_and_keeps_its_metadata() {
+    let (mut quorum, survivor) = with_survivor(false);
+    recover(&quorum.disks[survivor], survivor, false, 0).unwrap();
+    lose_others(&mut quorum, survivor);
+    (1..3).for_each(|next| quorum.start(((survivor + next) % 3) as i32 + 1));
+    quorum.elect();
+    quorum.start(survivor as i32 + 1);
+    // The survivor deposes the new leader, and would usually win the next election.
+    let is_its_campaign = |it: &PeerMessage| it.from == survivor as i32 + 1 && it.kind == MessageKind::RequestPreVote;
+    quorum.run_losing(10_000, is_its_campaign);
+    assert!(quorum.leader().is_some_and(|leader| leader != survivor));
+    assert!(!quorum.core(survivor).node().diverged_peers().is_empty());
+    assert!(quorum.knows(survivor, 101));
+}
+
+#[test]
 fn returning_voter_follows_the_survivor_and_saves_its_old_state() {
     for is_dynamic in [false, true] {
         let (mut quorum, survivor) = with_survivor(is_dynamic);
