@@ -254,7 +254,7 @@ impl Bug {
         (Bug::ShortKeptLogTrusted, 15),
         (Bug::InheritedTransactionsCommitted, 7),
         (Bug::KeptLogIgnored, 0),
-        (Bug::NamesakeAdopted, 0),
+        (Bug::NamesakeAdopted, 8),
         (Bug::ErasedLogKept, 0),
         (Bug::KeptOffsetsDropped, 2),
         (Bug::PartialUndeleteUnasked, 11),
