@@ -1,6 +1,6 @@
 //! Reads a segment ahead of a consumer or follower that is catching up from disk through `sendfile`.
 //!
-//! The kernel's readahead is shorter than a usual fetch, and starts anew whenever the end of a range is tested for
+//! The kernel's readahead is shorter than a usual fetch, and restarts whenever the end of a range is tested for
 //! being in the page cache. Without this module each range would wait for the disk, in small reads.
 //!
 //! Invariant: a connection reads no more ahead than it has sent from files. That bounds the wasted reads if the reader
