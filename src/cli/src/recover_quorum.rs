@@ -212,7 +212,11 @@ impl Node {
         let (id, cluster_id) = (self.identity.node_id, &self.cluster_id);
         let (option, first) = match self.is_dynamic() {
             true => (" --no-initial-controllers", "It is the only voter, and becomes the leader immediately."),
-            false => ("", "It becomes the leader when a majority of the voters run this version of Ottla."),
+            false => (
+                "",
+                "Wait until it listens, or the others form an empty cluster. It becomes the leader when a majority of \
+                 the voters run this version of Ottla.",
+            ),
         };
         let mut steps = Vec::new();
         if self.is_dynamic() && !self.config.quorum.voters.is_empty() {

@@ -296,6 +296,12 @@ fn a_survivor_that_starts_too_late_reports_the_new_quorum_and_keeps_its_metadata
     assert!(quorum.leader().is_some_and(|leader| leader != survivor));
     assert!(!quorum.core(survivor).node().diverged_peers().is_empty());
     assert!(quorum.knows(survivor, 101));
+
+    // The manual's remedy: empty the others again, without a second recovery.
+    quorum.cores.fill_with(|| None);
+    quorum.queue.clear();
+    lose_others(&mut quorum, survivor);
+    assert_quorum_resumes(&mut quorum, survivor);
 }
 
 #[test]
