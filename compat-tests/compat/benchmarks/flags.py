@@ -47,8 +47,8 @@ def add(parser: argparse.ArgumentParser) -> None:
     flag("--no-document", action="store_true", help="write neither a page of docs/ nor the figures of README.md")
     for name, what in OTHER_BENCHMARKS.items():
         flag(f"--{name}", action="store_true", help=what)
-    flag("--runs", type=int, default=100, help="with --start: starts for each client")
-    flag("--kafka-runs", type=int, help="with --start: fewer of them for Apache Kafka")
+    flag("--runs", type=int, default=20, help="with --start: starts for each client; default: 20")
+    flag("--kafka-runs", type=int, help="with --start: fewer of them for Apache Kafka; default: 3")
 
 
 def row_pattern(text: str) -> re.Pattern[str]:
@@ -142,7 +142,7 @@ def run(args: argparse.Namespace) -> int:
     if args.start:
         from compat import bench_start
 
-        return bench_start.main(args.runs, args.runs if args.kafka_runs is None else args.kafka_runs, document)
+        return bench_start.main(args.runs, min(args.runs, 3) if args.kafka_runs is None else args.kafka_runs, document)
     if args.tiered:
         from . import tiered
 
