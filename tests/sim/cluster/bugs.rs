@@ -231,7 +231,7 @@ impl Bug {
         (Bug::StaleFollowerAppends, 3),
         (Bug::DeletionsNotHeld, 1613),
         (Bug::CheckpointsBelieved, 76),
-        (Bug::EpochsBelieved, 346),
+        (Bug::EpochsBelieved, 1332),
         (Bug::TimeIndexBelieved, 0),
         (Bug::CorruptCommitTruncated, 6),
         (Bug::MovesWithoutRecords, 208),
