@@ -2,11 +2,15 @@
 const { KafkaContainer } = require("@testcontainers/kafka");
 const { RedpandaContainer } = require("@testcontainers/redpanda");
 const { Kafka, logLevel } = require("kafkajs");
+// package.json pins 12.2.1, because later versions ignore the wait strategy that these two modules pass on.
+const { Wait } = require("testcontainers");
 
 function define(mode = "", image = "") {
   if (mode === "redpanda") return new RedpandaContainer(image);
   // Podman 4.3 reports the port that an image exposes as one to be published, and the module waits for that.
   const definition = new KafkaContainer(image).withExposedPorts(9092).withStartupTimeout(60_000);
+  // Without a strategy, the module returns before it has launched the broker.
+  definition.withWaitStrategy(Wait.forListeningPorts());
   if (mode === "registry") definition.withEnvironment({ OTTLA_SCHEMA_REGISTRY: "8081" }).withExposedPorts(8081);
   return mode === "kraft" ? definition.withKraft() : definition;
 }
