@@ -230,7 +230,9 @@ def authority(name: str) -> tuple[Path, Path]:
     public, private = STATE / f"{name}.crt", STATE / f"{name}.key"
     if not public.exists():
         key = ["-newkey", "rsa:2048", "-nodes", "-keyout", str(private)]
-        run("openssl", "req", "-x509", *key, "-subj", f"/O=io.strimzi/CN={name} v0", "-out", public)
+        # Python's strict verification rejects a CA without a key usage.
+        usage = "-addext=keyUsage=critical,keyCertSign,cRLSign"
+        run("openssl", "req", "-x509", *key, "-subj", f"/O=io.strimzi/CN={name} v0", usage, "-out", public)
     return public, private
 
 
