@@ -25,6 +25,8 @@ pub struct Waits {
     pub metadata_apply: Duration,
     /// The wait for a coordinator that is loading.
     pub coordinator_load: Duration,
+    /// The wait for a block of producer ids from the controller, and before that for an earlier request's allocation.
+    pub producer_id_block: Duration,
     /// The wait for the markers of the previous transaction, unless `add.partitions.to.txn.retry.backoff.max.ms` allows
     /// more.
     pub markers_min: Duration,
@@ -58,6 +60,7 @@ impl Waits {
             topic_creation_after_timeout: ms(100),
             metadata_apply: ms(5_000),
             coordinator_load: ms(2_000),
+            producer_id_block: ms(10_000),
             markers_min: ms(0),
             admin_request: ms(5_000),
             schema_lookup: ms(3_000),

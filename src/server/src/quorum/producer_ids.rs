@@ -5,6 +5,7 @@
 //! controller's log before its first id is used.
 
 use super::ControllerHandle;
+use crate::limits::waits::timeout_ms;
 use ottla_base::errors::KafkaError;
 use ottla_metadata::requests::{Request, Response};
 use ottla_net::time;
@@ -16,22 +17,19 @@ use tokio::sync::Mutex;
 pub(crate) struct ProducerIds {
     broker_id: i32,
     block: Mutex<std::ops::Range<i64>>,
+    timeout: Duration,
 }
-
-/// How long an allocation may take, including the wait for an earlier one.
-const TIMEOUT_MS: i32 = 10_000;
 
 impl ProducerIds {
     /// Starts without a block.
-    pub(crate) fn new(broker_id: i32) -> ProducerIds {
-        ProducerIds { broker_id, block: Mutex::new(0..0) }
+    pub(crate) fn new(broker_id: i32, timeout: Duration) -> ProducerIds {
+        ProducerIds { broker_id, block: Mutex::new(0..0), timeout }
     }
 
     /// Returns an unused id. Fails with COORDINATOR_LOAD_IN_PROGRESS, which clients retry, if the controller does not
     /// respond.
     pub(crate) async fn next(&self, controller: &ControllerHandle) -> Result<i64, KafkaError> {
-        let timeout = Duration::from_millis(TIMEOUT_MS.unsigned_abs().into());
-        let Ok(mut block) = time::timeout(timeout, self.block.lock()).await else {
+        let Ok(mut block) = time::timeout(self.timeout, self.block.lock()).await else {
             return Err(KafkaError::CoordinatorLoadInProgress);
         };
         if let Some(id) = block.next() {
@@ -39,7 +37,7 @@ impl ProducerIds {
         }
         let request =
             Request::AllocateProducerIds { broker_id: self.broker_id, broker_epoch: controller.broker_epoch() };
-        match controller.request(request, TIMEOUT_MS).await {
+        match controller.request(request, timeout_ms(self.timeout)).await {
             Ok(Response::ProducerIds { first_producer_id, count }) => {
                 *block = first_producer_id..first_producer_id + i64::from(count);
                 block.next().ok_or(KafkaError::CoordinatorLoadInProgress)

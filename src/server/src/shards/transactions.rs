@@ -146,7 +146,7 @@ impl Transactions {
             verifies: AtomicBool::new(config.values.of(keys::TRANSACTION_PARTITION_VERIFICATION_ENABLE)),
             add_backoff: (Duration::from_millis(backoff_ms), Duration::from_millis(markers_wait_ms)),
             controller,
-            producer_ids: ProducerIds::new(node_id),
+            producer_ids: ProducerIds::new(node_id, host.waits.producer_id_block),
             shards: Shards::of(TransactionKind { config: settings, owner: Weak::clone(owner) }, host, log, rng),
         })
     }
