@@ -20,7 +20,7 @@ use ottla_metadata::log_report::{LogEnd, LogReport, LogReports};
 use ottla_metadata::notes::deletions::Outcome;
 use ottla_metadata::notes::{Note, NoteKind};
 use ottla_metadata::requests::undelete::{
-    KeptLogReport, KeptLogs, Missing, OpenTransaction, UndeleteResponse, UndeleteTopic,
+    Expiring, GroupPositions, KeptLogReport, KeptLogs, Missing, OpenTransaction, UndeleteResponse, UndeleteTopic,
 };
 use ottla_metadata::requests::*;
 use ottla_metadata::{ConfigResource, Endpoint, VersionRange};
@@ -161,13 +161,22 @@ fn requests_about_topics() -> Vec<(&'static str, Request)> {
         ("CreateTopics", Request::CreateTopics(CreateTopics { topics: vec![created], validate_only: true })),
         (
             "DeleteTopics",
-            Request::DeleteTopics(DeleteTopics { deleted_by: None, topics: vec![(Some(text("topic")), TOPIC_ID)] }),
+            Request::DeleteTopics(DeleteTopics {
+                deleted_by: None,
+                readable: Vec::new(),
+                topics: vec![(Some(text("topic")), TOPIC_ID)],
+            }),
         ),
         (
             "DeleteTopics/deleted_by",
-            Request::DeleteTopics(DeleteTopics { topics: vec![], deleted_by: Some(text("User:ann")) }),
+            Request::DeleteTopics(DeleteTopics {
+                topics: vec![],
+                deleted_by: Some(text("User:ann")),
+                readable: Vec::new(),
+            }),
         ),
         ("UndeleteTopic", Request::UndeleteTopic(undelete_topic())),
+        ("UndeleteTopic/replacement", Request::UndeleteTopic(replacing_undelete())),
         ("PurgeTopics", Request::PurgeTopics(vec![TOPIC_ID])),
         ("NoteOutcomes", Request::NoteOutcomes(vec![(TOPIC_ID, OUTCOME)])),
         ("CreatePartitions", Request::CreatePartitions(CreatePartitions { topics: vec![grown], validate_only: true })),
@@ -251,7 +260,22 @@ fn undelete_topic() -> UndeleteTopic {
         configs: vec![(text("retention.ms"), text("-1"))],
         brokers: BTreeMap::from([(1, KeptLogs { reports: BTreeMap::from([(0, report)]), ..KeptLogs::default() })]),
         without_remote_segments: vec![2],
+        replacement: None,
     }
+}
+
+/// Returns a request with the fields that format 8 does not have.
+fn replacing_undelete() -> UndeleteTopic {
+    let expiring = Some(Expiring { offsets: 1..2, settings: vec![text("retention.ms")], is_confirmed: true });
+    let report = KeptLogReport { expiring, is_from_store: true, ..KeptLogReport::default() };
+    let logs = KeptLogs {
+        reports: BTreeMap::from([(0, report)]),
+        groups: Some(GroupPositions { coordinators: 1, lowest: BTreeMap::from([(0, 2)]) }),
+        store_error: Some(text("why")),
+        ..KeptLogs::default()
+    };
+    let replacement = Some(DeleteTopics { readable: vec![text("topic")], ..DeleteTopics::default() });
+    UndeleteTopic { brokers: BTreeMap::from([(1, logs)]), replacement, ..undelete_topic() }
 }
 
 fn questions() -> Vec<(String, Question)> {

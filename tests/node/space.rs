@@ -108,7 +108,7 @@ impl Storage for Volume {
     }
 
     fn space(&self, _: &Path) -> io::Result<Space> {
-        Ok(Space { total_bytes: 64 * MIB, usable_bytes: self.usable() })
+        Ok(Space { total_bytes: 64 * MIB, usable_bytes: self.usable(), ..Space::default() })
     }
 }
 

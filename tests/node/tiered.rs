@@ -3,13 +3,13 @@
 
 use crate::harness::client::Client;
 use crate::harness::fixture::*;
-use crate::node::undelete::{KEEPING, ask, undelete};
+use crate::node::undelete::{KEEPING, ask, list, missing, request, undelete};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteTopicsRequest};
 use ottla_base::ids::{REMOTE_LOG_METADATA_TOPIC as METADATA, ZERO_UUID, uuid_to_text};
 use ottla_base::work_memory;
 use ottla_broker::boot::Options;
-use ottla_metadata::requests::undelete::{UndeleteRequest, UndeleteResponse};
+use ottla_metadata::requests::undelete::{Loss, Missing, Undelete, UndeleteRequest, UndeleteResponse};
 use ottla_metadata::requests::{DeleteTopics, Request};
 use ottla_record::compression::Compression;
 use ottla_server::telemetry::metrics::TopicMeter;
@@ -113,8 +113,11 @@ fn lost_metadata_moves_no_start_and_resets_no_consumer() {
     let broker = start(dir.path());
     fill(&mut broker.connect());
     // Clients cannot delete the topic, but Kafka and earlier releases have let them.
-    let request =
-        Request::DeleteTopics(DeleteTopics { deleted_by: None, topics: vec![(Some(METADATA.to_owned()), ZERO_UUID)] });
+    let request = Request::DeleteTopics(DeleteTopics {
+        deleted_by: None,
+        readable: Vec::new(),
+        topics: vec![(Some(METADATA.to_owned()), ZERO_UUID)],
+    });
     let deletion = broker.node().unwrap().node().controller.request_and_apply(request, 60_000);
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(deletion).unwrap();
     broker.stop();
@@ -300,6 +303,54 @@ fn a_topic_returns_with_its_remote_segments_and_owns_their_objects() {
 }
 
 #[test]
+fn a_topic_whose_remote_records_would_expire_returns_only_with_a_longer_retention() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start_and(dir.path(), KEEPING);
+    let client = &mut broker.connect();
+    fill(client);
+    delete(client, TOPIC);
+    let expired = Missing::Expired { partition: 0, loss: Loss::All, settings: vec!["retention.ms".into()] };
+    let response = ask(client, &request(TOPIC, TOPIC, true, &[("retention.ms", "60000")]));
+    assert_eq!(response, Ok(UndeleteResponse::Incomplete(vec![expired])));
+    undelete(client, TOPIC, TOPIC);
+    assert_is_complete(client);
+}
+
+#[test]
+fn a_log_that_yields_to_a_full_disk_returns_with_what_is_in_the_store() {
+    for has_local_record in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let broker = start_and(dir.path(), &[KEEPING[0], "deleted.topic.free.disk.percent=100"]);
+        let client = &mut broker.connect();
+        fill(client);
+        if has_local_record {
+            // A record from the present time stays in the active segment, which is not uploaded.
+            let kept = [("local.retention.ms", "3600000"), ("local.retention.bytes", "1000000")];
+            set_topic_configs(client, &kept);
+            assert_eq!(produce(client, TOPIC, batch_at(now_ms(), &["local"])).base_offset, RECORDS);
+        }
+        delete(client, TOPIC);
+        wait_for("the log to yield", || list(client)[0].partitions_gone == 1);
+        assert!(!list(client)[0].is_gone());
+        let lost = Missing::Log { partition: 0, down: vec![], without_log: vec![1], lost: 0 };
+        assert_eq!(missing(client, TOPIC), Vec::from_iter(has_local_record.then_some(lost)));
+        ask(client, &request(TOPIC, TOPIC, true, &[])).unwrap();
+        wait_for("a leader", || offset(client, -1) == RECORDS);
+        assert_is_complete(client);
+        assert_eq!(produce(client, TOPIC, batch_at(now_ms(), &["new"])).base_offset, RECORDS);
+    }
+}
+
+fn set_topic_configs(client: &mut Client, configs: &[(&str, &str)]) {
+    use kafka_protocol::messages::incremental_alter_configs_request::*;
+    let set = |(key, value): &(&str, &str)| AlterableConfig::default().with_name(s(key)).with_value(Some(s(value)));
+    let resource = AlterConfigsResource::default().with_resource_type(2).with_resource_name(s(TOPIC));
+    let resource = resource.with_configs(configs.iter().map(set).collect());
+    let response = client.call(&IncrementalAlterConfigsRequest::default().with_resources(vec![resource]), 1);
+    assert_eq!(response.responses[0].error_code, 0);
+}
+
+#[test]
 fn a_purge_erases_the_objects_and_the_records_of_an_undelete_that_failed() {
     let dir = tempfile::tempdir().unwrap();
     let broker = start_and(dir.path(), KEEPING);
@@ -308,8 +359,7 @@ fn a_purge_erases_the_objects_and_the_records_of_an_undelete_that_failed() {
     delete(client, TOPIC);
     // The controller rejects the setting after the segments have been recorded under the new id.
     let configs = vec![("retention.ms".to_owned(), "long".to_owned())];
-    let invalid =
-        UndeleteRequest::Undelete { topic: TOPIC.into(), id: None, name: None, allows_partial: false, configs };
+    let invalid = UndeleteRequest::Undelete(Undelete { topic: TOPIC.into(), configs, ..Undelete::default() });
     assert!(ask(client, &invalid).is_err());
     let purged = ask(client, &UndeleteRequest::Purge { topic: TOPIC.into(), id: None });
     assert!(matches!(purged, Ok(UndeleteResponse::Purged { .. })), "{purged:?}");

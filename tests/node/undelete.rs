@@ -19,6 +19,7 @@ use std::path::Path;
 
 /// Settings with which a node keeps deleted topics, however full this machine's disk is.
 pub(crate) const KEEPING: &[&str] = &["deleted.topic.retention.ms=86400000", "deleted.topic.free.disk.percent=0"];
+pub(crate) const NO_RETENTION_CHECK: &str = "log.initial.task.delay.ms=3600000";
 const SNAPSHOTS: &str = "metadata.log.max.record.bytes.between.snapshots=500";
 
 pub(crate) fn ask(client: &mut Client, request: &UndeleteRequest) -> Result<UndeleteResponse, ApiError> {
@@ -28,27 +29,32 @@ pub(crate) fn ask(client: &mut Client, request: &UndeleteRequest) -> Result<Unde
     wire::decode(&client.receive_frame().unwrap()[4..]).unwrap()
 }
 
-fn request(topic: &str, name: &str, allows_partial: bool, configs: &[(&str, &str)]) -> UndeleteRequest {
+pub(crate) fn request(topic: &str, name: &str, allows_partial: bool, configs: &[(&str, &str)]) -> UndeleteRequest {
     let configs = configs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-    UndeleteRequest::Undelete { topic: topic.into(), id: None, name: Some(name.into()), allows_partial, configs }
+    let (topic, name) = (topic.into(), Some(name.into()));
+    UndeleteRequest::Undelete(Undelete { topic, name, allows_partial, configs, ..Undelete::default() })
+}
+
+fn replacing(topic: &str) -> UndeleteRequest {
+    UndeleteRequest::Undelete(Undelete { topic: topic.into(), replaces: true, ..Undelete::default() })
 }
 
 /// Restores `topic` completely as `name`, and returns its new id.
 pub(crate) fn undelete(client: &mut Client, topic: &str, name: &str) -> Uuid {
     match ask(client, &request(topic, name, false, &[])) {
-        Ok(UndeleteResponse::Restored { id, .. }) => id,
+        Ok(UndeleteResponse::Restored(restored)) => restored.id,
         other => panic!("{other:?}"),
     }
 }
 
-fn missing(client: &mut Client, topic: &str) -> Vec<Missing> {
+pub(crate) fn missing(client: &mut Client, topic: &str) -> Vec<Missing> {
     match ask(client, &request(topic, topic, false, &[])).unwrap() {
         UndeleteResponse::Incomplete(missing) => missing,
         _ => Vec::new(),
     }
 }
 
-fn list(client: &mut Client) -> Vec<Listed> {
+pub(crate) fn list(client: &mut Client) -> Vec<Listed> {
     let Ok(UndeleteResponse::Listed(listed)) = ask(client, &UndeleteRequest::List) else { panic!() };
     listed
 }
@@ -106,6 +112,8 @@ fn a_topic_returns_as_a_new_one_with_its_own_files_and_settings_but_without_its_
     let new = undelete(client, "t", "u");
     assert_ne!(new, old);
     assert_eq!(undelete(client, "t", "u"), new, "a repeated request succeeds");
+    let changed = ask(client, &request("t", "u", false, &[("retention.ms", "5")]));
+    assert_eq!(changed.unwrap_err().error, KafkaError::InvalidRequest, "its setting would not be applied");
     assert_eq!(texts(client, "u", 1), ["b", "c"]);
     assert_eq!(fetch(client, "u", 0).error_code, KafkaError::OffsetOutOfRange.code());
     assert_eq!(first_segment(dir.path(), "u").ino(), segment.ino());
@@ -182,18 +190,110 @@ fn a_producer_may_retry_or_start_again_in_a_restored_topic() {
 }
 
 #[test]
-fn a_topic_that_retention_would_empty_returns_only_with_an_explicit_retention() {
-    let broker = Broker::with(&[KEEPING, &["log.initial.task.delay.ms=3600000"]].concat());
+fn a_topic_that_retention_would_empty_returns_only_with_a_longer_or_a_confirmed_retention() {
+    let broker = Broker::with(&[KEEPING, &[NO_RETENTION_CHECK]].concat());
     let client = &mut broker.connect();
-    create(client, "t", 1, &[("retention.ms", "60000")]);
-    produce(client, "t", batch_at(now_ms() - 120_000, &["old"]));
-    delete(client, "t");
-    let expired = UndeleteResponse::Incomplete(vec![Missing::Expired { partition: 0 }]);
-    assert_eq!(ask(client, &request("t", "t", true, &[])), Ok(expired));
+    let hour_old = |client: &mut Client, topic: &str, configs: &[(&str, &str)]| {
+        create(client, topic, 1, configs);
+        produce(client, topic, build(|b| _ = b.append_kv(now_ms() - 3_600_000, Some(b"k"), Some(b"old"))));
+        delete(client, topic);
+    };
+    let expired = |setting: &str| {
+        let expired = Missing::Expired { partition: 0, loss: Loss::All, settings: vec![setting.to_owned()] };
+        Ok(UndeleteResponse::Incomplete(vec![expired]))
+    };
+    hour_old(client, "t", &[("retention.ms", "60000")]);
+    hour_old(client, "young", &[]);
+    hour_old(client, "compacted", &[("cleanup.policy", "compact"), ("retention.ms", "60000")]);
+    let deleting = [("cleanup.policy", "compact,delete"), ("retention.ms", "60000")];
+    let rejected: [(&str, &[_], &str); 5] = [
+        ("t", &[], "retention.ms"),
+        ("t", &[("retention.ms", "120000")], "retention.ms"),
+        ("young", &[("retention.ms", "60000")], "retention.ms"),
+        ("young", &[("retention.bytes", "0")], "retention.bytes"),
+        ("compacted", &deleting, "retention.ms"),
+    ];
+    for (topic, configs, setting) in rejected {
+        assert_eq!(ask(client, &request(topic, topic, true, configs)), expired(setting), "{topic} {configs:?}");
+    }
     let invalid = ask(client, &request("t", "t", false, &[("retention.ms", "long")]));
     assert_eq!(invalid.unwrap_err().error, KafkaError::InvalidConfig);
+    let confirmed = ask(client, &request("t", "t", false, &[("retention.ms", "60000")]));
+    assert!(matches!(&confirmed, Ok(UndeleteResponse::Restored(it)) if it.expiring == [0]), "{confirmed:?}");
+    delete(client, "t");
     ask(client, &request("t", "t", false, &[("retention.ms", "-1")])).unwrap();
     assert_eq!(texts(client, "t", 0), ["old"]);
+}
+
+#[test]
+fn a_recreated_topic_is_replaced_in_one_step_and_kept() {
+    let broker = Broker::with(KEEPING);
+    let client = &mut broker.connect();
+    deleted(client, "t", &[]);
+    let recreated = create(client, "t", 1, &[]);
+    produce(client, "t", batch(&["meanwhile"]));
+    let Ok(UndeleteResponse::Restored(restored)) = ask(client, &replacing("t")) else { panic!() };
+    assert_eq!((restored.partitions, restored.replaced), (2, Some(recreated)));
+    let again = ask(client, &replacing("t"));
+    assert!(matches!(&again, Ok(UndeleteResponse::Restored(it)) if it.id == restored.id), "{again:?}");
+    assert_eq!(texts(client, "t", 0), ["a", "b", "c"]);
+    undelete(client, "t", "rest");
+    assert_eq!(texts(client, "rest", 0), ["meanwhile"]);
+}
+
+#[test]
+fn a_lower_period_erases_earlier_deletions_but_a_development_nodes_default_does_not() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::on(dir.path(), KEEPING);
+    deleted(&mut broker.connect(), "t", &[]);
+    broker.stop();
+    let mut options = Broker::options(dir.path(), &[KEEPING[1]]);
+    declare_development(&mut options);
+    let broker = Broker::of(options);
+    assert_eq!(list(&mut broker.connect()).len(), 1);
+    broker.stop();
+
+    let broker = Broker::on(dir.path(), &["deleted.topic.retention.ms=3600000", KEEPING[1]]);
+    let period = |listed: &Listed| listed.deletion.expires_ms - listed.deletion.deleted_ms;
+    wait_for("the earlier expiry", || period(&list(&mut broker.connect())[0]) == 3_600_000);
+    broker.stop();
+    let broker = Broker::on(dir.path(), &["deleted.topic.retention.ms=0", KEEPING[1]]);
+    wait_for("the erasure", || logs(dir.path(), "t").is_empty() && list(&mut broker.connect()).is_empty());
+}
+
+#[test]
+fn records_that_a_partial_undelete_has_given_up_do_not_return_with_their_broker() {
+    let (first_dir, second_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let first = Broker::on(first_dir.path(), KEEPING);
+    let broker = second(&first, second_dir.path(), KEEPING);
+    let client = &mut first.connect();
+    create_at(client, "t", &[1, 2]);
+    assert_eq!(produce(client, "t", batch(&["shared"])).error_code, 0);
+    broker.stop();
+    wait_for("a write without the follower", || produce(client, "t", batch(&["given up"])).error_code == 0);
+    delete(client, "t");
+    first.stop();
+    // The controller's node must run, so its log stands in for that of a stopped broker by being away.
+    let [kept] = &logs(first_dir.path(), "t")[..] else { panic!() };
+    let (place, away) = (data(first_dir.path(), kept), first_dir.path().join("away"));
+    std::fs::rename(&place, &away).unwrap();
+
+    let first = Broker::on(first_dir.path(), KEEPING);
+    let broker = second(&first, second_dir.path(), KEEPING);
+    let restored = ask(&mut first.connect(), &request("t", "t", true, &[]));
+    assert!(matches!(&restored, Ok(UndeleteResponse::Restored(it)) if !it.given_up.is_empty()), "{restored:?}");
+    assert_eq!(texts(&mut broker.connect(), "t", 0), ["shared"]);
+    delete(&mut first.connect(), "t");
+    broker.stop();
+    first.stop();
+    for newer in logs(first_dir.path(), "t") {
+        std::fs::remove_dir_all(data(first_dir.path(), &newer)).unwrap();
+    }
+    std::fs::rename(&away, &place).unwrap();
+
+    let first = Broker::on(first_dir.path(), KEEPING);
+    ask(&mut first.connect(), &request("t", "t", true, &[])).unwrap();
+    assert_eq!(texts(&mut first.connect(), "t", 0), ["shared"]);
 }
 
 #[test]
@@ -212,11 +312,11 @@ fn an_explicit_delay_a_purge_and_a_full_disk_remove_the_files() {
     let broker = Broker::on(dir.path(), &["deleted.topic.free.disk.percent=100"]);
     let client = &mut broker.connect();
     wait_for("the logs to yield", || list(client)[0].partitions_without_log == 2);
-    assert_eq!(list(client)[0].brokers_low_on_space, [1]);
+    assert!(list(client)[0].is_gone() && list(client)[0].brokers_low_on_space == [1]);
     let lost = [0, 1].map(|partition| Missing::Log { partition, down: vec![], without_log: vec![1], lost: 0 }).to_vec();
     assert_eq!(missing(client, "t"), lost);
     let partial = ask(client, &request("t", "t", true, &[]));
-    assert!(matches!(partial, Ok(UndeleteResponse::Restored { given_up, .. }) if given_up == lost));
+    assert!(matches!(partial, Ok(UndeleteResponse::Restored(it)) if it.given_up == lost));
     assert_eq!(end_offset(client, "t"), 0);
 }
 
@@ -274,30 +374,67 @@ fn a_broker_that_missed_the_deletion_in_a_snapshot_keeps_adopts_or_erases_its_lo
     wait_for("the purged log to go, whatever the delay", || logs(second_dir.path(), "purged").is_empty());
 }
 
+fn allow(admin: &mut Client, permissions: impl IntoIterator<Item = (Operation, String)>) {
+    let allow = |(operation, name): (Operation, String)| {
+        let kind = if name == "kafka-cluster" { ResourceType::Cluster } else { ResourceType::Topic };
+        acl(Permission::Allow, "alice", operation, kind, &name)
+    };
+    admin.call(&CreateAclsRequest::default().with_creations(permissions.into_iter().map(allow).collect()), 3);
+}
+
+fn denied(result: Result<UndeleteResponse, ApiError>) -> bool {
+    result.is_err_and(|it| it.error == KafkaError::TopicAuthorizationFailed)
+}
+
+#[test]
+fn only_an_administrator_or_a_deleter_who_could_read_the_topic_gets_its_records() {
+    use Operation::{Alter, Create, Delete, Read};
+    let broker = Broker::with(&[SETTINGS, KEEPING].concat());
+    let (admin, alice) = (&mut connect_at(broker.address, "admin"), &mut connect_at(broker.address, "alice"));
+    let topics = ["own", "unreadable", "foreign"];
+    topics.into_iter().for_each(|topic| _ = create(admin, topic, 1, &[]));
+    allow(admin, [(Read, "own"), (Delete, "own"), (Delete, "unreadable")].map(|(it, topic)| (it, topic.to_owned())));
+    ["own", "unreadable"].into_iter().for_each(|topic| delete(alice, topic));
+    delete(admin, "foreign");
+    allow(admin, topics.into_iter().flat_map(|topic| [Read, Delete, Create].map(|it| (it, topic.to_owned()))));
+    let listed = list(alice).into_iter().map(|it| (it.deletion.name, it.may_undelete, it.is_size_hidden));
+    let expected = [("foreign", false), ("own", true), ("unreadable", false)];
+    assert_eq!(Vec::from_iter(listed), expected.map(|(name, may)| (name.to_owned(), may, true)));
+    assert_eq!(topics.map(|topic| denied(ask(alice, &request(topic, topic, false, &[])))), [false, true, true]);
+    allow(admin, [(Alter, "kafka-cluster".to_owned())]);
+    undelete(alice, "foreign", "foreign");
+    let renamed = ask(admin, &request("unreadable", "other", false, &[]));
+    assert!(matches!(&renamed, Ok(UndeleteResponse::Restored(it)) if it.has_other_acls), "{renamed:?}");
+}
+
 #[test]
 fn each_permission_is_needed() {
-    use Operation::{Create, Delete, Describe, Read};
+    use Operation::{Alter, Create, Delete, Describe, Read, Write};
     let broker = Broker::with(&[SETTINGS, KEEPING].concat());
     let admin = &mut connect_at(broker.address, "admin");
-    let needed = [(Read, "old"), (Delete, "old"), (Create, "new")];
+    let needed = [(Read, "old"), (Delete, "old"), (Create, "new"), (Write, "new"), (Delete, "new")];
     let alice = &mut connect_at(broker.address, "alice");
-    let denied = |result: Result<_, ApiError>| result.is_err_and(|it| it.error == KafkaError::TopicAuthorizationFailed);
     deleted(admin, "hidden", &[]);
+    allow(admin, [(Alter, "kafka-cluster".to_owned())]);
     assert!(list(alice).is_empty() && denied(ask(alice, &purge("hidden"))));
     for left_out in 0..=needed.len() {
         let topic = |role: &str| format!("{role}{left_out}");
         deleted(admin, &topic("old"), &[]);
         let granted = needed.iter().enumerate().filter(|(at, _)| *at != left_out).map(|(_, it)| *it);
-        let allow = |(operation, role)| acl(Permission::Allow, "alice", operation, ResourceType::Topic, &topic(role));
-        let creations = granted.chain([(Describe, "old")]).map(allow).collect();
-        admin.call(&CreateAclsRequest::default().with_creations(creations), 3);
-        let result = ask(alice, &request(&topic("old"), &topic("new"), false, &[]));
+        allow(admin, granted.chain([(Describe, "old")]).map(|(operation, role)| (operation, topic(role))));
+        let wanted = Undelete { topic: topic("old"), name: Some(topic("new")), replaces: true, ..Undelete::default() };
+        let result = ask(alice, &UndeleteRequest::Undelete(wanted));
         assert!(if left_out < needed.len() { denied(result) } else { result.is_ok() }, "{left_out}");
     }
-    assert_eq!(Vec::from_iter(list(alice).into_iter().map(|it| it.deletion.name)), ["old0", "old1", "old2"]);
+    let left = Vec::from_iter(list(alice).into_iter().map(|it| it.deletion.name));
+    assert_eq!(left, ["old0", "old1", "old2", "old3", "old4"]);
 
     let mut body = BytesMut::from(&[KEPT_LOGS_TAG][..]);
-    wire::encode(&KeptLogsRequest { metadata_offset: 0, question: KeptLogsQuestion::Sizes }, &mut body).unwrap();
+    wire::encode(
+        &KeptLogsRequest { metadata_offset: 0, question: KeptLogsQuestion::Sizes, configs: Vec::new() },
+        &mut body,
+    )
+    .unwrap();
     alice.send_body(PEER, 0, &body);
     let response: Result<KeptLogs, ApiError> = wire::decode(&alice.receive_frame().unwrap()[4..]).unwrap();
     assert_eq!(response.unwrap_err().error, KafkaError::ClusterAuthorizationFailed);

@@ -4,8 +4,9 @@ use crate::harness::client::Client;
 use crate::harness::fixture::*;
 use crate::node::groups::{commit, commit_request, fetch_offsets};
 use crate::node::transactions::{ABORT, COMMIT, LONG_BACKOFF, Producer};
-use crate::node::undelete::{KEEPING, undelete};
+use crate::node::undelete::{KEEPING, NO_RETENTION_CHECK, missing, undelete};
 use kafka_protocol::messages::DeleteGroupsRequest;
+use ottla_metadata::requests::undelete::{Loss, Missing};
 
 fn commit_to(client: &mut Client, topic: &str, offset: i64) {
     find_coordinator(client, "g");
@@ -79,4 +80,19 @@ fn a_transaction_ends_in_the_kept_log_although_a_new_topic_has_taken_its_marker(
     undelete(client, "t", "t");
     wait_for("a leader", || fetch(client, "t", 0).error_code == 0);
     assert_eq!(producer.stable(), (2, vec![0]));
+}
+
+#[test]
+fn retention_must_not_take_records_that_a_group_has_not_read() {
+    let broker = Broker::with(&[KEEPING, &[NO_RETENTION_CHECK]].concat());
+    let client = &mut broker.connect();
+    for (topic, position) in [("late", 1), ("current", 3)] {
+        create(client, topic, 1, &[("retention.ms", "3600000"), ("internal.segment.bytes", "100")]);
+        produce(client, topic, batch_at(now_ms() - 7_200_000, &["a", "b", "c"]));
+        produce(client, topic, batch_at(now_ms(), &["d"]));
+        commit_to(client, topic, position);
+        delete(client, topic);
+    }
+    let unread = Missing::Expired { partition: 0, loss: Loss::Unread(1..3), settings: vec!["retention.ms".into()] };
+    assert_eq!([missing(client, "late"), missing(client, "current")], [vec![unread], vec![]]);
 }

@@ -366,6 +366,7 @@ impl World {
             4 | 5 => {
                 let request = Request::DeleteTopics(DeleteTopics {
                     deleted_by: None,
+                    readable: Vec::new(),
                     topics: vec![(Some(name.clone()), Uuid::nil())],
                 });
                 (request, Change::Delete(name))

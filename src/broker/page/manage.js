@@ -141,8 +141,13 @@ function askToDelete(name, load) {
 }
 
 /** Says whether a deletion can be undone. @param {Changes["preview_deletion"]} preview */
-function undoing({ kept_ms, free_percent, is_active_controller }) {
+function undoing({ kept_ms, too_full, is_tiered, free_percent, is_active_controller }) {
   if (kept_ms === null) return "This cannot be undone.";
+  if (too_full.length > 0) {
+    return [is_tiered ? "Only its records in remote storage can be undeleted" : "This cannot be undone",
+      `, because broker ${too_full.join(", ")} ${too_full.length > 1 ? "have" : "has"} too little free disk space `,
+      "to keep deleted topics."];
+  }
   return [`It can be undeleted for ${duration(kept_ms)}, unless `,
     free_percent > 0 ? `less than ${free_percent} % of a disk is free.` : "a disk becomes full.",
     !is_active_controller && " That assumes that the active controller has this node’s settings."];

@@ -70,8 +70,9 @@ interface TopicRow {
 }
 /** `without_log` counts the partitions of which no running broker has a log. */
 interface DeletedTopic {
-  name: string; id: string; partitions: number; size: number; without_log: number; deleted_ms: number;
-  expires_ms: number; deleted_by: string;
+  name: string; id: string; partitions: number; size: number | null; without_log: number; gone: number;
+  is_tiered: boolean; may_undelete: boolean; deleted_ms: number; expires_ms: number | null; deleted_by: string;
+  retention: Record<string, number | undefined>;
 }
 interface Partition { partition: number; leader: number; replicas: number[]; isr: number[]; start: number | null;
   end: number | null; size: number | null; condition: Condition | null; unread: boolean; offline_replicas: number[] }
@@ -161,9 +162,13 @@ interface Changes {
   configure_topic: {};
   add_partitions: {};
   empty_topic: {};
-  preview_deletion: { kept_ms: number | null; free_percent: number; is_active_controller: boolean };
+  preview_deletion: { kept_ms: number | null; too_full: number[]; is_tiered: boolean; free_percent: number;
+    is_active_controller: boolean };
   delete_topic: {};
-  undelete_topic: { is_restored: boolean; missing: string[]; is_expired: boolean; expiring: number[] };
+  undelete_topic: { result: "name_taken" }
+    | { result: "restored"; missing: string[]; expiring: number[]; has_replaced: boolean; has_other_acls: boolean }
+    | { result: "incomplete"; missing: string[]; settings: string[]; awaits_brokers: boolean;
+      awaits_transactions: boolean; may_give_up: boolean };
   serializer: { schema: Serializer | null };
   produce: { partition: number; offset: number };
   preview_offsets: { state: string; offsets: {

@@ -4,7 +4,8 @@ use crate::connection::Connection;
 use crate::restore::setting;
 use clap::Args;
 use ottla_base::ids::{Uuid, uuid_from_text};
-use ottla_commands::undelete::{self, Action, Options, Undelete};
+use ottla_commands::undelete::{self, Action, Options};
+use ottla_metadata::requests::undelete::Undelete;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -12,15 +13,16 @@ const AFTER_HELP: &str = "\
 Examples:
   ottla undelete --bootstrap-server kafka:9092 --list
   ottla undelete --bootstrap-server kafka:9092 --topic orders
+  ottla undelete --bootstrap-server kafka:9092 --topic orders --replace
 
 Exit codes:
   0  The topic is restored or erased, or the list is printed
   1  An error occurred. It is safe to run the command again
   2  The options are invalid
-  3  The topic cannot be restored completely, so nothing was changed";
+  3  Records would be missing, or retention would delete them, so nothing was changed";
 
 /// The options that apply only if a topic is brought back.
-const RESTORING: [&str; 4] = ["new_name", "config", "partial", "wait"];
+const RESTORING: [&str; 5] = ["new_name", "replace", "config", "partial", "wait"];
 
 #[derive(Debug, Args)]
 #[command(after_long_help = AFTER_HELP)]
@@ -47,6 +49,13 @@ pub(crate) struct UndeleteArguments {
     /// Give the topic this name.
     #[arg(long = "as", value_name = "NAME", help_heading = "Action")]
     new_name: Option<String>,
+
+    /// Replace a topic that has the name.
+    ///
+    /// That topic is deleted in the same step, and is kept as a deleted topic. Use this if a client has created the
+    /// name again.
+    #[arg(long, help_heading = "Action")]
+    replace: bool,
 
     /// Replace a setting of the topic.
     ///
@@ -75,12 +84,13 @@ pub(crate) struct UndeleteArguments {
 }
 
 pub(crate) fn run(given: UndeleteArguments) -> ExitCode {
-    let UndeleteArguments { connection, list, topic, id, new_name, config, partial, wait, purge } = given;
+    let UndeleteArguments { connection, list, topic, id, new_name, replace, config, partial, wait, purge } = given;
     let action = match topic {
         Some(topic) if purge => Action::Purge { topic, id },
         Some(topic) if !list => {
-            let wait = Duration::from_secs(wait.into());
-            Action::Undelete(Undelete { topic, id, new_name, configs: config, allows_partial: partial, wait })
+            let wanted =
+                Undelete { topic, id, name: new_name, configs: config, allows_partial: partial, replaces: replace };
+            Action::Undelete { wanted, wait: Duration::from_secs(wait.into()) }
         }
         topic => Action::List(topic),
     };

@@ -143,6 +143,8 @@ pub struct FetchConfig {
 pub struct DeletedTopicsConfig {
     /// `deleted.topic.retention.ms`.
     pub retention_ms: i64,
+    /// The limit for earlier deletions. It is `retention_ms`, except that a development node's default erases nothing.
+    pub earlier_ms_max: i64,
     /// `log.segment.delete.delay.ms`, if it is set.
     pub explicit_delay_ms: Option<i64>,
     /// `deleted.topic.free.disk.percent`.

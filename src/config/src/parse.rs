@@ -128,7 +128,8 @@ impl BrokerConfig {
             },
             logs: log_manager_config(&values, &settings).map_err(at(&[LOG_DIR_MARGIN]))?,
             deleted_topics: DeletedTopicsConfig {
-                retention_ms: deleted_retention_ms(&settings).map_err(at(&[DELETED_RETENTION]))?,
+                retention_ms: deleted_retention_ms(&settings, 0).map_err(at(&[DELETED_RETENTION]))?,
+                earlier_ms_max: deleted_retention_ms(&settings, i64::MAX).map_err(at(&[DELETED_RETENTION]))?,
                 explicit_delay_ms: settings.get(DELETE_DELAY).map(|_| values.long(DELETE_DELAY)),
                 free_disk_percent: deleted_free_disk_percent(&settings).map_err(at(&[DELETED_FREE_DISK]))?,
             },
@@ -204,8 +205,8 @@ fn margin_bytes(settings: &Settings) -> Result<Option<u64>, ConfigError> {
     own_number(settings, LOG_DIR_MARGIN, 0..=u64::MAX, "a number of bytes, 0 or more")
 }
 
-fn deleted_retention_ms(settings: &Settings) -> Result<i64, ConfigError> {
-    let default = if settings.is_development() { 0 } else { DELETED_RETENTION_MS };
+fn deleted_retention_ms(settings: &Settings, development_ms: i64) -> Result<i64, ConfigError> {
+    let default = if settings.is_development() { development_ms } else { DELETED_RETENTION_MS };
     let set = own_number(settings, DELETED_RETENTION, 0..=i64::MAX, "a number of milliseconds, 0 or more")?;
     Ok(set.unwrap_or(default))
 }

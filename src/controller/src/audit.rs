@@ -23,7 +23,7 @@ use ottla_record::generated::metadata::{
     AccessControlEntryRecord, ClientQuotaRecord, ConfigRecord, DelegationTokenRecord, MetadataRecord,
     PartitionChangeRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord,
 };
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// What has led to a decision. The controller's own decisions have no request.
 #[derive(Clone, Copy, Debug, Default)]
@@ -59,6 +59,7 @@ pub(crate) fn describe(origin: Origin<'_>, before: &MetadataImage, records: &[Ve
         before,
         elects: matches!(origin.request, Some(Request::ElectLeaders(_) | Request::AlterPartitionReassignments(_))),
         new_partitions: BTreeMap::new(),
+        new_names: BTreeSet::new(),
         new_settings: BTreeMap::new(),
     };
     records.iter().for_each(|it| description.collect(&it.record));
@@ -100,6 +101,7 @@ struct Description<'a> {
     elects: bool,
     /// The number of new partitions and the first of them, by topic id.
     new_partitions: BTreeMap<Uuid, (usize, &'a PartitionRecord)>,
+    new_names: BTreeSet<&'a str>,
     /// The settings of new topics, by topic name.
     new_settings: BTreeMap<&'a str, Vec<&'a ConfigRecord>>,
 }
@@ -109,6 +111,7 @@ impl<'a> Description<'a> {
     fn collect(&mut self, record: &'a MetadataRecord) {
         match record {
             MetadataRecord::Partition(it) => self.new_partitions.entry(it.topic_id).or_insert((0, it)).0 += 1,
+            MetadataRecord::Topic(it) => _ = self.new_names.insert(&it.name),
             MetadataRecord::Config(it) if self.is_of_new_topic(it) => {
                 self.new_settings.entry(&it.resource_name).or_default().push(it)
             }
@@ -117,7 +120,10 @@ impl<'a> Description<'a> {
     }
 
     fn is_of_new_topic(&self, record: &ConfigRecord) -> bool {
-        record.resource_type == ConfigResource::TOPIC && self.before.topic(&record.resource_name).is_none()
+        let name = &*record.resource_name;
+        // An undelete can replace a topic with one of the same name.
+        record.resource_type == ConfigResource::TOPIC
+            && (self.before.topic(name).is_none() || self.new_names.contains(name))
     }
 
     /// The match has no catch-all arm, so that a new type of record cannot be forgotten.

@@ -174,7 +174,7 @@ impl Controller {
             Request::UnregisterController { controller_id } => cluster::unregister_controller(&ctx, *controller_id),
             Request::CreateTopics(r) => topics::create_topics(&ctx, r, rng).and_then(limit_records),
             Request::DeleteTopics(r) => topics::delete_topics(&ctx, r, now, rng),
-            Request::UndeleteTopic(r) => undelete::undelete(&ctx, r),
+            Request::UndeleteTopic(r) => undelete::undelete(&ctx, r, now, rng),
             Request::PurgeTopics(ids) => Ok(deletions::purge(&ctx, ids)),
             Request::NoteOutcomes(outcomes) => Ok(deletions::note_outcomes(&ctx, outcomes)),
             Request::CreatePartitions(r) => topics::create_partitions(&ctx, r, rng).and_then(limit_records),
@@ -217,7 +217,8 @@ impl Controller {
         if let Some(decision) = cluster::fence_stale_broker(&ctx, &mut self.heartbeats, now) {
             return Some(decision);
         }
-        if let Some(decision) = self.tokens.sweep(&ctx, now).or_else(|| self.expiry.sweep(ctx.image, now)) {
+        let expiry = || self.expiry.sweep(ctx.config.configs.deleted_topics, ctx.image, now);
+        if let Some(decision) = self.tokens.sweep(&ctx, now).or_else(expiry) {
             return Some(decision);
         }
         let due = self.elections.iter_mut().find(|elections| elections.next_ms <= now.mono_ms)?;

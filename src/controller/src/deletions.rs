@@ -12,7 +12,7 @@ use ottla_config::broker_config::DeletedTopicsConfig;
 use ottla_config::keys;
 use ottla_config::table::SEEDING;
 use ottla_metadata::notes::deletions::{Deletion, DeletionState, Fate, Outcome};
-use ottla_metadata::requests::Response;
+use ottla_metadata::requests::{DeleteTopics, Response};
 use ottla_metadata::{ConfigResource, Configs, MetadataImage, TopicImage, VersionedRecord};
 use ottla_record::generated::metadata::MetadataRecord;
 use std::collections::BTreeSet;
@@ -34,10 +34,14 @@ const RETRY_MS: u64 = 1_000;
 pub(crate) fn notes(
     ctx: &Context<'_>,
     topics: &[&TopicImage],
-    deleted_by: &str,
+    request: &DeleteTopics,
     now: Now,
     rng: &mut Rng,
 ) -> Vec<VersionedRecord> {
+    let deleted_by = request.deleted_by.as_deref().unwrap_or_default();
+    // A truncated principal could be that of another user.
+    let readable = request.readable.iter().filter(|_| deleted_by.len() <= PRINCIPAL_BYTES_MAX);
+    let readable = BTreeSet::from_iter(readable.map(String::as_str));
     let mut records = Vec::new();
     let mut bytes = 0;
     for topic in topics {
@@ -54,6 +58,7 @@ pub(crate) fn notes(
             deleted_by: deleted_by[..deleted_by.floor_char_boundary(PRINCIPAL_BYTES_MAX)].to_owned(),
         };
         let mut entries = Deletion::entries_of(topic, ctx.image.topic_configs(&topic.name));
+        entries.extend(readable.contains(&*topic.name).then(Deletion::readable_entry));
         entries.push(deletion.entry());
         bytes += entries.iter().map(|(key, value)| RECORD_BYTES + key.len() + value.len()).sum::<usize>();
         if bytes > REQUEST_BYTES_MAX {
@@ -78,10 +83,24 @@ pub fn retention_ms(config: DeletedTopicsConfig, image: &MetadataImage, topic: &
     if config.retention_ms == 0 || is_of_kafka(topic) || is_of_streams || is_half_seeded {
         return None;
     }
-    let of_topic = image.config(&own, keys::topic::FILE_DELETE_DELAY_MS);
-    let dynamic = of_topic.or(image.config(&ConfigResource::cluster(), keys::LOG_SEGMENT_DELETE_DELAY_MS.name));
-    let explicit_ms = dynamic.and_then(|text| text.trim().parse().ok()).or(config.explicit_delay_ms);
+    let explicit_ms = explicit_delay_ms(config, image, image.config(&own, keys::topic::FILE_DELETE_DELAY_MS));
     Some(explicit_ms.unwrap_or(config.retention_ms)).filter(|ms| *ms > 0)
+}
+
+/// Returns the delay that replaces `deleted.topic.retention.ms`, if `of_topic` or a broker setting gives one.
+fn explicit_delay_ms(config: DeletedTopicsConfig, image: &MetadataImage, of_topic: Option<&str>) -> Option<i64> {
+    let dynamic = of_topic.or(image.config(&ConfigResource::cluster(), keys::LOG_SEGMENT_DELETE_DELAY_MS.name));
+    dynamic.and_then(|text| text.trim().parse().ok()).or(config.explicit_delay_ms)
+}
+
+/// Returns a kept topic's deletion with an earlier expiry, if `deleted.topic.retention.ms` has been lowered since.
+fn shortened(config: DeletedTopicsConfig, image: &MetadataImage, deletion: &Deletion) -> Option<Deletion> {
+    let after = |ms: i64| Some(deletion.deleted_ms.saturating_add(ms)).filter(|ms| *ms < deletion.expires_ms);
+    after(config.earlier_ms_max)?;
+    let settings = image.deleted_configs(deletion.id);
+    let explicit_ms = explicit_delay_ms(config, image, settings.get(keys::topic::FILE_DELETE_DELAY_MS).map(|it| &**it));
+    let period_ms = explicit_ms.filter(|_| config.earlier_ms_max > 0).unwrap_or(0).max(config.earlier_ms_max);
+    Some(Deletion { expires_ms: after(period_ms)?, ..deletion.clone() })
 }
 
 /// Whether brokers store their own state in a topic of this name.
@@ -177,12 +196,20 @@ impl Expiry {
         self.due_mono_ms
     }
 
-    /// Erases the topics that have expired or are beyond the limits, and removes the oldest notes of erased ones.
-    pub(crate) fn sweep(&mut self, image: &MetadataImage, now: Now) -> Option<Decision> {
+    /// Erases the topics that have expired or are beyond the limits, applies a lowered period to the others, and removes
+    /// the oldest notes of erased ones.
+    pub(crate) fn sweep(&mut self, config: DeletedTopicsConfig, image: &MetadataImage, now: Now) -> Option<Decision> {
         self.due_mono_ms.filter(|due| *due <= now.mono_ms)?;
         let kept = Vec::from_iter(image.kept_topics());
         let expired = kept.iter().filter(|it| it.expires_ms <= now.wall_ms).take(NOTES_PER_ROUND_MAX);
         let mut records = Vec::from_iter(expired.flat_map(|deletion| erasure(image, deletion)));
+        if records.is_empty() {
+            let shortened = kept.iter().filter_map(|it| shortened(config, image, it)).take(NOTES_PER_ROUND_MAX);
+            records.extend(shortened.map(|deletion| {
+                let (key, value) = deletion.entry();
+                config_record(&Deletion::resource(deletion.id), key, Some(value))
+            }));
+        }
         if records.is_empty() {
             records = erase_beyond_limits(image, &kept);
         }

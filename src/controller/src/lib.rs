@@ -61,7 +61,7 @@ mod tests;
 pub mod tokens;
 mod topic_name;
 pub mod topics;
-mod undelete;
+pub mod undelete;
 pub mod voters;
 pub mod wire;
 

@@ -379,8 +379,7 @@ pub(crate) fn delete_topics(
     if records.len() > RECORDS_PER_USER_OP_MAX {
         return Err(too_large());
     }
-    let deleted_by = request.deleted_by.as_deref().unwrap_or_default();
-    records.extend(deletions::notes(ctx, &Vec::from_iter(to_delete.into_values()), deleted_by, now, rng));
+    records.extend(deletions::notes(ctx, &Vec::from_iter(to_delete.into_values()), request, now, rng));
     Ok(Decision::atomic(records, Response::DeleteTopics(results)))
 }
 

@@ -2,7 +2,10 @@
 //!
 //! Invariants
 //! - The topic is created by ordinary records in one batch, so any controller can continue from them.
+//! - A topic that is replaced is deleted in that batch too, and is kept.
 //! - Only the leader is in the ISR. The other replicas prove by fetching what they have, whatever they had before.
+
+mod retention;
 
 use crate::best_log::{Candidates, Knowledge};
 use crate::config_schema::config_record;
@@ -10,31 +13,38 @@ use crate::configs::{NewResource, alter_resource};
 use crate::decision::{Context, Decision};
 use crate::placement::default_dir;
 use crate::{deletions, reset, topics};
+use ottla_base::clock::Now;
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::rng::Rng;
 use ottla_base::words::counted;
 use ottla_config::keys;
 use ottla_metadata::log_report::LogReport;
 use ottla_metadata::notes::NoteKind;
-use ottla_metadata::notes::deletions::{DeletedPartition, Deletion, DeletionState, Inheritance, Outcome};
+use ottla_metadata::notes::deletions::{DeletedPartition, Deletion, DeletionState, Outcome};
+use ottla_metadata::notes::inheritance::{Inheritance, InheritedEnd};
 use ottla_metadata::requests::undelete::{
-    Expired, KeptLogReport, Missing, OpenTransaction, UndeleteResponse, UndeleteTopic,
+    KeptLogReport, Missing, OpenTransaction, Restored, UndeleteResponse, UndeleteTopic,
 };
 use ottla_metadata::requests::{AlterConfigOp, CreatableTopic, OpType, Response, Via};
-use ottla_metadata::{ConfigResource, LeaderRecoveryState, PartitionRegistration, VersionedRecord};
+use ottla_metadata::{
+    Changes, ConfigResource, LeaderRecoveryState, MetadataImage, PartitionRegistration, TopicImage, VersionedRecord,
+};
 use ottla_record::generated::metadata::{MetadataRecord, TopicRecord};
+use retention::Verdict;
 use std::collections::BTreeMap;
 
-pub(crate) fn undelete(ctx: &Context<'_>, request: &UndeleteTopic) -> Result<Decision, ApiError> {
-    let erased = || ApiError::new(KafkaError::UnknownTopicId, "The deleted topic has expired, or was purged.");
+pub(crate) fn undelete(
+    ctx: &Context<'_>,
+    request: &UndeleteTopic,
+    now: Now,
+    rng: &mut Rng,
+) -> Result<Decision, ApiError> {
     let deletion = ctx.image.deletion(request.id).ok_or_else(erased)?;
-    let restored = |partitions, given_up, expiring| {
-        let (name, id) = (request.name.clone(), deletion.next_id);
-        Response::Undeleted(UndeleteResponse::Restored { name, id, partitions, given_up, expiring })
-    };
     match ctx.image.topic_by_id(deletion.next_id) {
         // A request is sent again if its response was lost.
         Some(topic) if *topic.name == *request.name => {
-            return Ok(Decision::of(Vec::new(), restored(topic.partition_count(), Vec::new(), Vec::new())));
+            let restored = repeated(ctx.image, topic, &request.configs)?;
+            return Ok(Decision::of(Vec::new(), Response::Undeleted(UndeleteResponse::Restored(restored))));
         }
         Some(topic) => {
             let text = format!("The deleted topic has already been restored as '{}'.", topic.name);
@@ -42,6 +52,63 @@ pub(crate) fn undelete(ctx: &Context<'_>, request: &UndeleteTopic) -> Result<Dec
         }
         None => {}
     }
+    let Some((replacement, existing)) = request.replacement.as_ref().zip(ctx.image.topic(&request.name)) else {
+        return restore(ctx, deletion, request, None);
+    };
+    let removal = topics::delete_topics(ctx, replacement, now, rng)?.records;
+    let image = after(ctx, &removal)?;
+    if image.deletion(existing.id).is_none() {
+        let text = format!(
+            "Topic '{}' is not replaced, because the cluster would not keep it as a deleted topic. Delete it yourself, or \
+             choose another name.",
+            request.name
+        );
+        return Err(ApiError::new(KafkaError::PolicyViolation, text));
+    }
+    let mut decision = restore(&Context { image: &image, ..*ctx }, deletion, request, Some(existing))?;
+    if !decision.records.is_empty() {
+        decision.records.splice(..0, removal);
+    }
+    Ok(decision)
+}
+
+/// Returns the response to an undelete that has already restored `topic`. It fails if the topic has other settings than
+/// the request asks for, because those would not be applied.
+pub fn repeated(image: &MetadataImage, topic: &TopicImage, configs: &[(String, String)]) -> Result<Restored, ApiError> {
+    let resource = ConfigResource::topic(&*topic.name);
+    let wanted = BTreeMap::from_iter(configs.iter().map(|(key, value)| (key, value)));
+    if let Some((key, _)) = wanted.into_iter().find(|(key, value)| image.config(&resource, key) != Some(value)) {
+        let text = format!(
+            "Topic '{}' has already been restored, with another value of {key}. Change that setting of the topic.",
+            topic.name
+        );
+        return Err(ApiError::new(KafkaError::InvalidRequest, text));
+    }
+    let (name, id, partitions) = (topic.name.to_string(), topic.id, topic.partition_count());
+    Ok(Restored { name, id, partitions, ..Restored::default() })
+}
+
+fn erased() -> ApiError {
+    ApiError::new(KafkaError::UnknownTopicId, "The deleted topic has expired, or was purged.")
+}
+
+/// Returns the image that `records` would leave.
+fn after(ctx: &Context<'_>, records: &[VersionedRecord]) -> Result<MetadataImage, ApiError> {
+    let (mut image, mut changes) = (ctx.image.clone(), Changes::default());
+    for (offset, record) in (ctx.next_offset..).zip(records) {
+        let applied = image.apply(&record.record, offset, &mut changes);
+        applied.map_err(|error| ApiError::new(KafkaError::UnknownServerError, error.to_string()))?;
+    }
+    Ok(image)
+}
+
+/// Restores a topic under a free name. `replaced` is the topic that has had the name until this batch.
+fn restore(
+    ctx: &Context<'_>,
+    deletion: &Deletion,
+    request: &UndeleteTopic,
+    replaced: Option<&TopicImage>,
+) -> Result<Decision, ApiError> {
     let partitions = ctx.image.deleted_partitions(deletion.id).filter(|_| deletion.state == DeletionState::Kept);
     let partitions = partitions.ok_or_else(erased)?;
     check_name(ctx, &request.name)?;
@@ -51,14 +118,16 @@ pub(crate) fn undelete(ctx: &Context<'_>, request: &UndeleteTopic) -> Result<Dec
     let plans = (0..).zip(&partitions).map(|(index, old)| Plan::of(ctx, deletion, request, index, old, &mut missing));
     let plans = Vec::from_iter(plans);
     missing.extend(request.without_remote_segments.iter().map(|&partition| Missing::RemoteSegments { partition }));
-    let has_retention = request.configs.iter().any(|(key, _)| key == keys::topic::RETENTION_MS);
-    let with = |wanted: Expired| {
-        let found = (0..).zip(&plans).filter(|(_, plan)| plan.expired == wanted && !has_retention);
-        Vec::<i32>::from_iter(found.map(|(index, _)| index))
-    };
-    let (expired, expiring) = (with(Expired::All), with(Expired::Oldest));
+    let (mut expired, mut expiring) = (Vec::new(), Vec::new());
+    for (index, plan) in (0..).zip(&plans) {
+        match retention::verdict(ctx.image, request, index, &plan.logs) {
+            Verdict::Keeps => {}
+            Verdict::Trims => expiring.push(index),
+            Verdict::Loses(loss) => expired.push(loss),
+        }
+    }
     if !expired.is_empty() || !missing.is_empty() && !request.allows_partial {
-        missing.extend(expired.into_iter().map(|partition| Missing::Expired { partition }));
+        missing.extend(expired);
         return Ok(Decision::of(Vec::new(), Response::Undeleted(UndeleteResponse::Incomplete(missing))));
     }
     check_none_is_late(ctx, &missing)?;
@@ -68,9 +137,14 @@ pub(crate) fn undelete(ctx: &Context<'_>, request: &UndeleteTopic) -> Result<Dec
     records.extend(settings);
     let mut entries = Vec::new();
     for ((index, old), plan) in (0..).zip(&partitions).zip(&plans) {
-        let partition = plan.partition(ctx, index, old)?;
+        // A running client may ignore metadata whose leader epoch is lower than one that it has seen for this name.
+        let seen_epoch = replaced.and_then(|topic| topic.partition(index)).map_or(0, |it| it.leader_epoch);
+        let partition = plan.partition(ctx, index, old, old.leader_epoch.max(seen_epoch).saturating_add(1))?;
         records.push(partition.to_record(deletion.next_id, index, ctx.version, ctx.image.is_elr_enabled()));
         entries.extend(plan.inheritance.entries(index));
+        if plan.state == LeaderRecoveryState::Recovering {
+            entries.push(Inheritance::shortened_entry(index, partition.leader_epoch));
+        }
     }
     records.extend(deletions::with_state(ctx.image, deletion, DeletionState::Restored, entries));
     records.extend(reset::removal(ctx.image, NoteKind::Topic, &request.name));
@@ -81,7 +155,16 @@ pub(crate) fn undelete(ctx: &Context<'_>, request: &UndeleteTopic) -> Result<Dec
             counted(missing.len(), "reason")
         );
     }
-    Ok(Decision::atomic(records, restored(partitions.len(), missing, expiring)))
+    let restored = Restored {
+        name: request.name.clone(),
+        id: deletion.next_id,
+        partitions: partitions.len(),
+        given_up: missing,
+        expiring,
+        replaced: replaced.map(|topic| topic.id),
+        has_other_acls: false,
+    };
+    Ok(Decision::atomic(records, Response::Undeleted(UndeleteResponse::Restored(restored))))
 }
 
 /// Rejects giving up the log of a broker that is running. It may only be slow, because it recovers or syncs its logs.
@@ -120,34 +203,37 @@ fn settings(ctx: &Context<'_>, deletion: &Deletion, request: &UndeleteTopic) -> 
 }
 
 /// How one partition is restored.
-struct Plan {
+struct Plan<'a> {
+    replicas: Vec<i32>,
     /// The replica with the best log, if any has one.
     leader: Option<i32>,
     state: LeaderRecoveryState,
     inheritance: Inheritance,
-    expired: Expired,
+    /// The leader's log, and those that are as long. Any of them may soon lead.
+    logs: Vec<&'a KeptLogReport>,
 }
 
-impl Plan {
+impl<'a> Plan<'a> {
     /// Chooses the leader, and adds to `missing` what its log may not have.
     fn of(
         ctx: &Context<'_>,
         deletion: &Deletion,
-        request: &UndeleteTopic,
+        request: &'a UndeleteTopic,
         index: i32,
         old: &DeletedPartition,
         missing: &mut Vec<Missing>,
-    ) -> Plan {
+    ) -> Plan<'a> {
         // A broker that has restarted since its response may have lost or removed its logs.
         let response = |id: i32| {
             let logs = request.brokers.get(&id)?;
             ctx.image.broker(id).filter(|it| it.is_active() && it.epoch == logs.broker_epoch).map(|_| logs)
         };
-        let reports = old.replicas.iter().filter_map(|&id| Some((id, response(id)?.reports.get(&index)?)));
+        let replicas = old.next_replicas(ctx.image, index);
+        let reports = replicas.iter().filter_map(|&id| Some((id, response(id)?.reports.get(&index)?)));
         let reports: BTreeMap<i32, &KeptLogReport> = reports.collect();
         let members = if old.complete.is_empty() { &old.replicas } else { &old.complete };
         let has_intact = old.complete.iter().any(|id| reports.get(id).is_some_and(|report| report.is_intact));
-        let leader = best(old, &reports, |id| !has_intact || members.contains(&id));
+        let leader = best(old, replicas.iter().copied().filter(|id| !has_intact || members.contains(id)), &reports);
         let log = leader.and_then(|id| reports.get(&id).copied());
 
         let committed = members.iter().filter_map(|id| reports.get(id)).map(|report| report.high_watermark).max();
@@ -156,19 +242,18 @@ impl Plan {
             let is_repairable = reports.values().any(|it| it.lost == 0 && Some(it.end.offset) >= committed);
             Some(log.end.offset) >= committed && is_repairable
         };
-        let is_compared = has_intact || members.iter().all(|id| reports.contains_key(id));
+        let has_own_log = |id: &i32| reports.get(id).is_some_and(|report| !report.is_from_store);
+        let is_compared = has_intact || members.iter().all(has_own_log);
         let is_complete = is_compared && log.is_some_and(is_covered);
         if !is_complete {
-            let absent = members.iter().copied().filter(|id| !reports.contains_key(id));
+            let absent = members.iter().copied().filter(|id| !has_own_log(id));
             let (without_log, down) = absent.partition(|id| response(*id).is_some());
             missing.push(Missing::Log { partition: index, down, without_log, lost: log.map_or(0, |log| log.lost) });
         }
-        if log.is_none() && ctx.image.was_tiered(deletion.id) {
-            missing.push(Missing::LogOfTiered { partition: index });
-        }
 
+        let last_epoch = log.and_then(|log| log.end.epochs.last()).map_or(old.leader_epoch, |(epoch, _)| *epoch);
         let mut inheritance = Inheritance {
-            end_offset: log.map_or(0, |log| log.end.offset),
+            end: InheritedEnd { offset: log.map_or(0, |log| log.end.offset), leader_epoch: Some(last_epoch) },
             deleted_prefix: reports.values().filter_map(|report| report.deleted_prefix).max(),
             endings: BTreeMap::new(),
         };
@@ -177,13 +262,14 @@ impl Plan {
             // A log that is not complete may end before an earlier marker of this producer.
             let outcome = outcome_of(ctx, deletion, index, open).filter(|_| is_complete).unwrap_or_else(|| {
                 missing.push(Missing::Transaction { partition: index, producer_id, first_offset });
-                Outcome { producer_id, producer_epoch, is_commit: false, coordinator_epoch: 0, transaction_version: 0 }
+                Outcome::abort(producer_id, producer_epoch)
             });
             inheritance.endings.insert(first_offset, outcome);
         }
         let is_clean = has_intact && is_complete;
         let state = if is_clean { LeaderRecoveryState::Recovered } else { LeaderRecoveryState::Recovering };
-        Plan { leader, state, inheritance, expired: log.map(|log| log.expired).unwrap_or_default() }
+        let logs = reports.into_values().filter(|report| report.end.offset == inheritance.end.offset).collect();
+        Plan { replicas, leader, state, inheritance, logs }
     }
 
     fn partition(
@@ -191,33 +277,42 @@ impl Plan {
         ctx: &Context<'_>,
         index: i32,
         old: &DeletedPartition,
+        leader_epoch: i32,
     ) -> Result<PartitionRegistration, ApiError> {
-        let leader = self.leader.or(ctx.active_of(&old.replicas).first().copied()).ok_or_else(|| {
-            let text = format!("None of the brokers {:?}, which had partition {index}, is running.", old.replicas);
-            ApiError::new(KafkaError::BrokerNotAvailable, text)
+        let leader = self.leader.or(ctx.active_of(&self.replicas).first().copied()).ok_or_else(|| {
+            ApiError::new(
+                KafkaError::BrokerNotAvailable,
+                format!("No broker that could lead partition {index} is running."),
+            )
         })?;
+        // A reassignment may name the replica that another broker has replaced.
+        let continued = |ids: &Vec<i32>| if self.replicas == old.replicas { ids.clone() } else { Vec::new() };
         Ok(PartitionRegistration {
-            directories: old.replicas.iter().map(|id| default_dir(ctx.image, *id)).collect(),
-            replicas: old.replicas.clone(),
+            directories: self.replicas.iter().map(|id| default_dir(ctx.image, *id)).collect(),
+            replicas: self.replicas.clone(),
             isr: vec![leader],
-            removing_replicas: old.removing_replicas.clone(),
-            adding_replicas: old.adding_replicas.clone(),
+            removing_replicas: continued(&old.removing_replicas),
+            adding_replicas: continued(&old.adding_replicas),
             elr: Vec::new(),
             last_known_elr: Vec::new(),
             leader,
             leader_recovery_state: self.state,
-            leader_epoch: old.leader_epoch.saturating_add(1),
+            leader_epoch,
             partition_epoch: old.partition_epoch.saturating_add(1),
             out_of_sync: Default::default(),
         })
     }
 }
 
-/// Returns the replica with the best log among those that have reported one and count.
-fn best(old: &DeletedPartition, reports: &BTreeMap<i32, &KeptLogReport>, counts: impl Fn(i32) -> bool) -> Option<i32> {
-    let logs = old.replicas.iter().filter(|id| counts(**id)).filter_map(|id| {
-        let kept = reports.get(id)?;
-        Some((*id, LogReport { lost: kept.lost, ..LogReport::default() }, &kept.end))
+/// Returns the candidate with the best log, if any has reported one.
+fn best(
+    old: &DeletedPartition,
+    candidates: impl Iterator<Item = i32>,
+    reports: &BTreeMap<i32, &KeptLogReport>,
+) -> Option<i32> {
+    let logs = candidates.filter_map(|id| {
+        let kept = reports.get(&id)?;
+        Some((id, LogReport { lost: kept.lost, ..LogReport::default() }, &kept.end))
     });
     let logs = Vec::from_iter(logs);
     Candidates {

@@ -6,6 +6,7 @@
 //! the notes of deleted topics.
 
 pub mod deletions;
+pub mod inheritance;
 
 use crate::image::{ConfigResource, Configs, MetadataImage};
 use ottla_base::ids::Uuid;

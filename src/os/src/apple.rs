@@ -30,7 +30,12 @@ pub fn release_memory() {
 pub fn space(path: &Path) -> io::Result<Space> {
     let volume = rustix::fs::statfs(path)?;
     let bytes = |blocks: u64| blocks.saturating_mul(volume.f_bsize.into());
-    Ok(Space { total_bytes: bytes(volume.f_blocks), usable_bytes: bytes(volume.f_bavail) })
+    Ok(Space {
+        total_bytes: bytes(volume.f_blocks),
+        usable_bytes: bytes(volume.f_bavail),
+        total_inodes: volume.f_files,
+        usable_inodes: volume.f_ffree,
+    })
 }
 
 pub fn limit_retransmissions(socket: &Socket, limit: Duration) -> io::Result<()> {

@@ -108,11 +108,14 @@ pub fn allocate(file: &File, offset: u64, bytes: u64) -> io::Result<()> {
 }
 
 /// The size of a volume.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Space {
     pub total_bytes: u64,
     /// The free space available to this process.
     pub usable_bytes: u64,
+    /// The limit on files and directories, or 0 if the file system has none.
+    pub total_inodes: u64,
+    pub usable_inodes: u64,
 }
 
 /// Returns the size of the volume that has `path`.
@@ -198,7 +201,7 @@ mod tests {
     #[test]
     fn a_volume_has_a_size_and_a_missing_path_has_none() {
         let dir = tempfile::tempdir().unwrap();
-        let Space { total_bytes, usable_bytes } = space(dir.path()).unwrap();
+        let Space { total_bytes, usable_bytes, .. } = space(dir.path()).unwrap();
         assert!(0 < usable_bytes && usable_bytes <= total_bytes, "{usable_bytes} of {total_bytes}");
         assert_eq!(space(&dir.path().join("missing")).unwrap_err().kind(), io::ErrorKind::NotFound);
     }

@@ -161,6 +161,8 @@ pub(super) enum Bug {
     KeptOffsetsDropped,
     /// An undelete does not wait for the brokers that have the complete logs.
     PartialUndeleteUnasked,
+    /// A replica adopts a log that is longer than the one from which its partition was restored.
+    GivenUpLogAdopted,
 }
 
 impl Bug {
@@ -249,7 +251,7 @@ impl Bug {
     ];
 
     /// The bugs of the undelete workload, each with a seed that finds it.
-    const OF_UNDELETE: [(Bug, u64); 8] = [
+    const OF_UNDELETE: [(Bug, u64); 9] = [
         (Bug::InheritedTransactionsOpen, 9),
         (Bug::ShortKeptLogTrusted, 15),
         (Bug::InheritedTransactionsCommitted, 7),
@@ -258,6 +260,7 @@ impl Bug {
         (Bug::ErasedLogKept, 0),
         (Bug::KeptOffsetsDropped, 2),
         (Bug::PartialUndeleteUnasked, 11),
+        (Bug::GivenUpLogAdopted, 4),
     ];
 
     /// The bugs of a workload, each with the words that its failure must contain, if any, and its seed.

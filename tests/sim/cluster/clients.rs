@@ -5,6 +5,7 @@ use super::machine::{Machine, WALL_MS};
 use super::network::{Ask, Call, Key, Message, Purpose, Reply, Wish};
 use super::transactions::JOURNAL;
 use super::truth::Committed;
+use super::undelete::Step;
 use super::world::{CLIENTS, Event, Task, World};
 use super::{Load, Run, Stop, TOPICS, ensure, healthy};
 use crate::model::{key_of, read_batches};
@@ -298,6 +299,10 @@ impl World {
         if self.producers.is_empty() {
             self.make_clients();
         }
+        // A reassignment could give the stale replica's place to another broker.
+        if self.undelete.step != Step::Done {
+            return Ok(());
+        }
         match self.rng.below(12) {
             0 => {
                 let request = Request::ElectLeaders(ElectLeaders { election_type: 0, topic_partitions: None });
@@ -315,7 +320,12 @@ impl World {
     /// Reassigns a partition to random brokers, or cancels its reassignment.
     fn reassign(&mut self) {
         let topics = self.topics_of_load();
-        let topic = &topics[self.rng.below(topics.len() as u64) as usize];
+        let name = topics[self.rng.below(topics.len() as u64) as usize].name;
+        self.reassign_topic(name);
+    }
+
+    pub(super) fn reassign_topic(&mut self, name: &str) {
+        let Some(topic) = self.topics_of_load().iter().find(|topic| topic.name == name) else { return };
         let mut ids: Vec<i32> = self.machines.iter().filter(|m| m.is_broker).map(|m| m.id).collect();
         for n in (1..ids.len()).rev() {
             ids.swap(n, self.rng.below(n as u64 + 1) as usize);

@@ -156,13 +156,18 @@ impl World {
             return Ok(());
         }
         let nothing = Committed { history: log.history, ..Committed::default() };
-        let lineage = Vec::from_iter(self.truth.lineage((topic_id, 0)).filter_map(|it| self.group.topics.get(&it.0)));
-        let known = lineage.iter().copied().find(|it| it.acked.is_some()).unwrap_or(&nothing);
-        let is_open = returned.is_some_and(|offset| lineage.iter().any(|it| it.open.contains(&offset)));
+        let with_limit = |key: Key| Some((self.group.topics.get(&key.0)?, self.truth.position_max(key, (topic_id, 0))));
+        let lineage = Vec::from_iter(self.truth.lineage((topic_id, 0)).filter_map(with_limit));
+        let (known, limit) = lineage.iter().copied().find(|(it, _)| it.acked.is_some()).unwrap_or((&nothing, i64::MAX));
+        let is_open =
+            lineage.iter().any(|(it, limit)| it.open.iter().any(|offset| Some(*offset.min(limit)) == returned));
         ensure!(
-            returned == known.acked || is_open || known.history != log.history,
-            "{id} returns offset {returned:?}, the group has committed {known:?}"
+            returned == known.acked.map(|offset| offset.min(limit)) || is_open || known.history != log.history,
+            "{id} returns offset {returned:?}, the group has committed {known:?}, and may keep {limit}"
         );
+        if known.acked > Some(limit) {
+            self.saw("offset lowered");
+        }
         self.saw("offset told");
         Ok(())
     }

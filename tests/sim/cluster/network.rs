@@ -212,6 +212,10 @@ impl World {
             // The machine crashed before it could send the message.
             return false;
         }
+        let is_write = from == CLIENTS && matches!(message, Message::Call(_, Call::Produce(..) | Call::Transact(_)));
+        if is_write && self.undelete.step.holds_writes() {
+            return false;
+        }
         if self.cuts.contains(&(from, to)) || self.stalls.drops(to, &message) || self.goes_wrong(80) {
             self.saw("message lost");
             return false;

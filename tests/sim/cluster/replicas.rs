@@ -151,6 +151,7 @@ impl World {
             })?;
             self.check_leader(id, key)?;
             self.take_inheritance(id, key, image)?;
+            self.check_nothing_revived(id, key)?;
             if local.elected_leaders.contains(&key) {
                 match &*change.topic {
                     STATE => self.load_transactions(id, key, leadership.epoch, image)?,

@@ -158,7 +158,11 @@ impl World {
     fn delete_topic(&mut self) {
         if self.truth.partitions.len() == self.topics().count() {
             let name = TOPICS[self.rng.below(TOPICS.len() as u64) as usize].name;
-            let request = DeleteTopics { deleted_by: None, topics: vec![(Some(name.into()), Default::default())] };
+            let request = DeleteTopics {
+                deleted_by: None,
+                readable: Vec::new(),
+                topics: vec![(Some(name.into()), Default::default())],
+            };
             self.administrate("topic deleted", Request::DeleteTopics(request));
         }
     }

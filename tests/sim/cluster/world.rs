@@ -11,7 +11,7 @@ use super::network::{Call, Envelope, Message, Purpose, Reply, Waiting};
 use super::stalls::Stalls;
 use super::transactions::{self, Act, Transactions};
 use super::truth::Truth;
-use super::undelete::Undelete;
+use super::undelete::{Step, Undelete};
 use super::{Load, Run, Stop, TOPICS, Topic, ensure};
 use ottla_base::clock::Now;
 use ottla_base::rng::Rng;
@@ -500,6 +500,10 @@ impl World {
                 self.after(CLIENT_MS, CLIENT_MS, Event::Administer);
                 self.check_waits()?;
                 self.administer()
+            }
+            Event::Fault if self.undelete.step != Step::Done => {
+                self.after(100, 400, Event::Fault);
+                Ok(())
             }
             Event::Fault if !self.is_calm => self.fault(),
             Event::Trouble if !self.is_calm => {

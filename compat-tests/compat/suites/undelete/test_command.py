@@ -1,11 +1,12 @@
 """What the command does when a topic cannot simply return."""
 
 import re
+import threading
 
 from confluent_kafka import Producer
 
 from compat.harness import same
-from compat.support.reader import TIMEOUT
+from compat.support.reader import TIMEOUT, results
 
 
 def write(stage, topic, value, **settings):
@@ -33,7 +34,7 @@ def test_deletions_of_one_name_are_listed_chosen_and_purged(stage):
     ids = re.findall(r"(?m)^orders +(\S+) +3 +[1-9].* User:ANONYMOUS$", stage.undelete("--list"))
     same(len(ids), 3)
     assert "orders" not in stage.undelete("--list --topic other")
-    stage.undelete("--topic orders", 0, "also keeps 2 earlier ones")
+    stage.undelete("--topic orders", 0, "also keeps 2 other deletions of orders")
     stage.undelete(f"--topic orders --id {ids[0]}", 1, "already exists, because it was undeleted")
     stage.undelete(f"--topic orders --id {ids[0]} --as old --config retention.ms=-1")
     same([values(stage, name) for name in ("old", "orders")], [[b"first"], [b"third"]])
@@ -80,3 +81,38 @@ def test_a_stopped_broker_is_named_and_catches_up_with_a_purge(stage):
     stage.undelete("--topic needed")
     same(values(stage, "needed"), [b"needed"])
     stage.cluster.wait("the purged logs are gone", lambda: not stage.kept_logs(), stage.kept_logs)
+
+
+def test_a_topic_replaces_the_one_that_its_running_producer_has_created(stage):
+    stage.start(1, {"auto.create.topics.enable": "true"})
+    stage.create("orders")
+    producer, acknowledged, stop = write(stage, "orders", "before"), [], threading.Event()
+
+    def produce():
+        number = 0
+        while not stop.wait(0.02):
+            number += 1
+            producer.produce("orders", str(number), partition=0, on_delivery=lambda error, it: error or acknowledged.append(it.value()))
+            producer.poll(0)
+
+    def continues():
+        count = len(acknowledged)
+        stage.cluster.wait("records are acknowledged", lambda: len(acknowledged) > count + 5, lambda: len(acknowledged))
+
+    thread = threading.Thread(target=produce)
+    thread.start()
+    try:
+        continues()
+        client = stage.client()
+        results(client.admin.delete_topics(["orders"]))
+        stage.cluster.wait("the producer creates the topic", lambda: "orders" in stage.topics(), stage.topics)
+        continues()
+        stage.undelete("--topic orders", 1, "--replace")
+        [id_] = re.findall(r"--id (\S+) --as NAME", stage.undelete("--topic orders --replace", 0, "restored with 3 partitions"))
+        continues()
+    finally:
+        stop.set()
+        thread.join()
+    same(producer.flush(TIMEOUT.seconds), 0)
+    stage.undelete(f"--topic orders --id {id_} --as meanwhile")
+    same({b"before", *acknowledged} - {*values(stage, "orders"), *values(stage, "meanwhile")}, set())

@@ -14,7 +14,7 @@ use ottla_base::ids::Uuid;
 use ottla_client::{Client, Error, Result, To};
 use ottla_controller::wire;
 use ottla_kafka_tools::{errln, outln};
-use ottla_metadata::requests::undelete::{Missing, TAG, UndeleteRequest, UndeleteResponse};
+use ottla_metadata::requests::undelete::{Missing, Restored, TAG, Undelete, UndeleteRequest, UndeleteResponse};
 use ottla_net::time::{self, Instant};
 use std::collections::BTreeSet;
 use std::process::ExitCode;
@@ -40,24 +40,13 @@ pub struct Options {
 pub enum Action {
     /// Lists all deleted topics, or those of one name.
     List(Option<String>),
-    Undelete(Undelete),
-    /// Erases the deleted topic with this id, or else all of this name.
-    Purge {
-        topic: String,
-        id: Option<Uuid>,
+    Undelete {
+        wanted: Undelete,
+        /// How long to wait for the outcomes of open transactions.
+        wait: Duration,
     },
-}
-
-#[derive(Clone, Debug)]
-pub struct Undelete {
-    pub topic: String,
-    /// Without it, the last deletion of the name is meant.
-    pub id: Option<Uuid>,
-    pub new_name: Option<String>,
-    pub configs: Vec<(String, String)>,
-    pub allows_partial: bool,
-    /// How long to wait for the outcomes of open transactions.
-    pub wait: Duration,
+    /// Erases the deleted topic with this id, or else all of this name.
+    Purge { topic: String, id: Option<Uuid> },
 }
 
 /// Runs the command to its end. Precondition: the caller is not inside a tokio runtime.
@@ -70,7 +59,7 @@ async fn main(options: &Options) -> Result<u8> {
     let client = own_command::connect(NAME, &options.bootstrap_server, options.command_config.as_deref(), warn).await?;
     let (topic, response) = match &options.action {
         Action::List(topic) => (topic.as_ref(), ask(&client, &UndeleteRequest::List).await?),
-        Action::Undelete(wanted) => (Some(&wanted.topic), undelete(&client, wanted).await?),
+        Action::Undelete { wanted, wait } => (Some(&wanted.topic), undelete(&client, wanted, *wait).await?),
         Action::Purge { topic, id } => {
             (Some(topic), ask(&client, &UndeleteRequest::Purge { topic: topic.clone(), id: *id }).await?)
         }
@@ -80,13 +69,13 @@ async fn main(options: &Options) -> Result<u8> {
             all.retain(|it| topic.is_none_or(|topic| it.deletion.name == *topic));
             (report::list(&all), 0)
         }
-        UndeleteResponse::Restored { name, id, partitions, given_up, expiring } => {
-            let mut lines = report::restored(&name, id, partitions, &given_up, &expiring);
+        UndeleteResponse::Restored(restored) => {
+            let mut lines = report::restored(&restored);
             // The topic is back, so a failure of the list is none of the command.
-            if let Action::Undelete(Undelete { topic, id: None, .. }) = &options.action
+            if let Action::Undelete { wanted: Undelete { topic, id: None, .. }, .. } = &options.action
                 && let Ok(UndeleteResponse::Listed(all)) = ask(&client, &UndeleteRequest::List).await
             {
-                lines.extend(report::earlier(topic, &all));
+                lines.extend(report::others(topic, restored.replaced, &all));
             }
             (lines, 0)
         }
@@ -102,15 +91,9 @@ async fn main(options: &Options) -> Result<u8> {
     Ok(code)
 }
 
-async fn undelete(client: &Client, wanted: &Undelete) -> Result<UndeleteResponse> {
-    let request = |allows_partial| UndeleteRequest::Undelete {
-        topic: wanted.topic.clone(),
-        id: wanted.id,
-        name: wanted.new_name.clone(),
-        allows_partial,
-        configs: wanted.configs.clone(),
-    };
-    let (deadline, mut pause) = (Instant::now() + wanted.wait, PAUSE_FIRST);
+async fn undelete(client: &Client, wanted: &Undelete, wait: Duration) -> Result<UndeleteResponse> {
+    let request = |allows_partial| UndeleteRequest::Undelete(Undelete { allows_partial, ..wanted.clone() });
+    let (deadline, mut pause) = (Instant::now() + wait, PAUSE_FIRST);
     loop {
         let response = ask(client, &request(false)).await?;
         let UndeleteResponse::Incomplete(missing) = &response else { return Ok(response) };
@@ -120,7 +103,7 @@ async fn undelete(client: &Client, wanted: &Undelete) -> Result<UndeleteResponse
             }
             let mut response = ask(client, &request(true)).await?;
             // If a broker's response was lost, the next one finds the topic, and does not know what was given up.
-            if let UndeleteResponse::Restored { given_up, .. } = &mut response
+            if let UndeleteResponse::Restored(Restored { given_up, .. }) = &mut response
                 && given_up.is_empty()
             {
                 given_up.clone_from(missing);
@@ -128,7 +111,7 @@ async fn undelete(client: &Client, wanted: &Undelete) -> Result<UndeleteResponse
             return Ok(response);
         }
         if pause == PAUSE_FIRST {
-            errln!("Waiting up to {} s for transactions that were open at the deletion.", wanted.wait.as_secs());
+            errln!("Waiting up to {} s for transactions that were open at the deletion.", wait.as_secs());
         }
         time::sleep_until(deadline.min(Instant::now() + pause)).await;
         pause = PAUSE_MAX.min(pause * 2);
@@ -170,7 +153,9 @@ async fn ask(client: &Client, request: &UndeleteRequest) -> Result<UndeleteRespo
             Ok(response) => return Ok(response),
             Err(error) => error,
         };
-        let failure = Error::with(error.code(), printable(message.as_deref().unwrap_or(error.default_message())));
+        let text = printable(message.as_deref().unwrap_or(error.default_message()));
+        let advice = if error == KafkaError::TopicAlreadyExists { report::NAME_TAKEN } else { "" };
+        let failure = Error::with(error.code(), format!("{text}{advice}"));
         if !matches!(error, BrokerNotAvailable | NetworkException | NotController | RequestTimedOut) {
             return Err(failure);
         }
@@ -196,7 +181,10 @@ mod tests {
             (vec![open()], [true, true]),
             (vec![open(), log(1)], [false, true]),
             (vec![open(), log(0)], [false, false]),
-            (vec![open(), Missing::Expired { partition: 1 }], [false, false]),
+            (
+                vec![open(), Missing::Expired { partition: 1, loss: Default::default(), settings: vec![] }],
+                [false, false],
+            ),
             (vec![log(0)], [false, false]),
         ];
         for (missing, waits) in cases {

@@ -3,8 +3,12 @@
 use crate::words::{bytes, counted, some_of, time};
 use ottla_base::ids::{Uuid, uuid_to_text};
 use ottla_base::words::padded;
-use ottla_metadata::requests::undelete::{Listed, Missing};
+use ottla_metadata::requests::undelete::{Listed, Missing, Restored};
 use std::collections::BTreeSet;
+
+/// What follows a broker's message that the name is taken.
+pub(super) const NAME_TAKEN: &str = " Add --replace to delete the existing topic in the same step, which keeps it as a \
+                                     deleted topic. Or choose another name with --as.";
 
 pub(super) fn list(all: &[Listed]) -> Vec<String> {
     if all.is_empty() {
@@ -15,15 +19,23 @@ pub(super) fn list(all: &[Listed]) -> Vec<String> {
     let to_the_second = |ms: i64| time(ms / 1000 * 1000);
     let mut rows = vec![["TOPIC", "ID", "PARTITIONS", "SIZE", "DELETED", "EXPIRES", "DELETED-BY"].map(str::to_owned)];
     let mut notes = Vec::new();
-    for Listed { deletion, partitions, bytes: size, partitions_without_log, .. } in all {
+    for listed in all {
+        let Listed { deletion, partitions, bytes: size, partitions_without_log, partitions_gone, .. } = listed;
         let (name, id) = (&deletion.name, uuid_to_text(deletion.id));
-        if *partitions_without_log > 0 {
-            let some = counted(partitions_without_log, "partition");
+        if *partitions_gone > 0 {
+            let some = counted(partitions_gone, "partition");
+            let rest = if listed.is_tiered { ", except for those in remote storage" } else { "" };
+            notes.push(format!("The records of {some} of {name} with id {id} are gone{rest}."));
+        }
+        if partitions_without_log > partitions_gone {
+            let some = counted(partitions_without_log - partitions_gone, "partition");
             notes.push(format!("No running broker has a log of {some} of {name} with id {id}."));
         }
-        let (deleted, expires) = (to_the_second(deletion.deleted_ms), to_the_second(deletion.expires_ms));
+        let size = if listed.is_size_hidden { "-".to_owned() } else { bytes(*size) };
+        let expires = if listed.is_gone() { "gone".to_owned() } else { to_the_second(deletion.expires_ms) };
+        let deleted = to_the_second(deletion.deleted_ms);
         let user = if deletion.deleted_by.is_empty() { "-" } else { &deletion.deleted_by };
-        rows.push([name.clone(), id, partitions.to_string(), bytes(*size), deleted, expires, user.to_owned()]);
+        rows.push([name.clone(), id, partitions.to_string(), size, deleted, expires, user.to_owned()]);
     }
     for id in BTreeSet::from_iter(all.iter().flat_map(|it| &it.brokers_low_on_space)) {
         notes.push(format!(
@@ -35,45 +47,54 @@ pub(super) fn list(all: &[Listed]) -> Vec<String> {
     rows.iter().map(|row| row.join("  ").trim_end().to_owned()).chain(notes).collect()
 }
 
-pub(super) fn restored(name: &str, id: Uuid, partitions: usize, given_up: &[Missing], expiring: &[i32]) -> Vec<String> {
-    let (id, partitions) = (uuid_to_text(id), counted(partitions, "partition"));
+pub(super) fn restored(restored: &Restored) -> Vec<String> {
+    let Restored { name, id, partitions, given_up, expiring, replaced, has_other_acls } = restored;
+    let (id, partitions) = (uuid_to_text(*id), counted(partitions, "partition"));
     let mut lines = vec![format!("Topic {name} is restored with {partitions}. Its new id is {id}.")];
     if !given_up.is_empty() {
         lines.push("It may be missing records, because --partial has given up the following:".to_owned());
         lines.extend(items(given_up));
     }
     if !expiring.is_empty() {
+        let (count, indexes) = (counted(expiring.len(), "partition"), some_of(expiring));
+        lines.push(format!("Retention will soon delete the expired records of {count} ({indexes})."));
+    }
+    if let Some(id) = replaced.map(uuid_to_text) {
         lines.push(format!(
-            "The oldest records of {} ({}) have passed retention.ms, and will be deleted soon. Raise it now to keep \
-             them.",
-            counted(expiring.len(), "partition"),
-            some_of(expiring)
+            "The topic that had the name is now a deleted topic. To read its records, undelete it with --topic {name} \
+             --id {id} --as NAME."
+        ));
+    }
+    if *has_other_acls {
+        lines.push(format!(
+            "The ACLs of the old name do not apply to it. Those of {name} decide who can read its records."
         ));
     }
     lines
 }
 
 /// Words that the topic which was restored may be only a client's recreation of the one that the user has lost.
-pub(super) fn earlier(topic: &str, all: &[Listed]) -> Option<String> {
-    let count = all.iter().filter(|it| it.deletion.name == topic).count();
-    let others = counted(count, "earlier one");
-    (count > 0).then(|| {
-        format!("This was the last deletion of {topic}. The cluster also keeps {others}: see --list, --id and --as.")
-    })
+pub(super) fn others(topic: &str, replaced: Option<Uuid>, all: &[Listed]) -> Option<String> {
+    let count = all.iter().filter(|it| it.deletion.name == topic && Some(it.deletion.id) != replaced).count();
+    let others = counted(count, "other deletion");
+    (count > 0).then(|| format!("The cluster also keeps {others} of {topic}: see --list, --id and --as."))
 }
 
 pub(super) fn incomplete(missing: &[Missing]) -> Vec<String> {
     let advice = |it: &Missing| match it {
         Missing::Log { down, .. } if !down.is_empty() => {
-            "Try again when these brokers respond. If they are lost, add --partial to restore what is left."
+            "Try again when these brokers respond. If they are lost, add --partial to restore what is left.".to_owned()
         }
-        Missing::Log { .. } | Missing::LogOfTiered { .. } | Missing::RemoteSegments { .. } => {
-            "Add --partial to restore what is left."
+        Missing::Log { .. } | Missing::RemoteSegments { .. } => "Add --partial to restore what is left.".to_owned(),
+        Missing::Transaction { .. } => {
+            "Try again when the transactions have ended, or add --partial to abort them.".to_owned()
         }
-        Missing::Transaction { .. } => "Try again when the transactions have ended, or add --partial to abort them.",
-        Missing::Expired { .. } => "Add --config retention.ms=-1 to keep the records, or confirm the original value.",
+        Missing::Expired { settings, .. } => {
+            let options = Vec::from_iter(settings.iter().map(|setting| format!("--config {setting}=-1"))).join(" ");
+            format!("Add {options} to keep the records, and lower the limit when they have been read.")
+        }
     };
-    let advice = BTreeSet::from_iter(missing.iter().map(advice)).into_iter().map(str::to_owned);
+    let advice = BTreeSet::from_iter(missing.iter().map(advice));
     std::iter::once("Nothing was restored:".to_owned()).chain(items(missing)).chain(advice).collect()
 }
 
@@ -93,6 +114,7 @@ pub(super) fn purged(ids: &[Uuid], pending_brokers: &[i32]) -> Vec<String> {
 mod tests {
     use super::*;
     use ottla_metadata::notes::deletions::{Deletion, DeletionState};
+    use ottla_metadata::requests::undelete::Loss;
 
     #[test]
     fn a_list_says_which_topics_cannot_return_completely() {
@@ -105,18 +127,35 @@ mod tests {
             expires_ms: i64::MAX,
             deleted_by: "User:alice".into(),
         };
-        let listed =
-            Listed { deletion, partitions: 3, bytes: 1536, partitions_without_log: 1, brokers_low_on_space: vec![2] };
-        let [_, row, without_log, low] = &list(&[listed])[..] else { panic!() };
+        let listed = Listed {
+            deletion,
+            partitions: 3,
+            bytes: 1536,
+            is_size_hidden: false,
+            partitions_without_log: 1,
+            partitions_gone: 0,
+            is_tiered: false,
+            retention: Default::default(),
+            may_undelete: true,
+            brokers_low_on_space: vec![2],
+        };
+        let [_, row, without_log, low] = &list(std::slice::from_ref(&listed))[..] else { panic!() };
         assert!(row.starts_with("orders  AAAAAAAAAAAAAAAAAAAAAQ  3 ") && row.ends_with("  User:alice"), "{row}");
-        assert!(row.contains("1.5 KiB  1970-01-01T00:00:01Z"), "{row}");
+        assert!(row.contains("1.5 KiB  1970-01-01T00:00:01Z") && !row.contains("gone"), "{row}");
         assert!(without_log.contains("1 partition of orders") && low.starts_with("Broker 2 "));
+
+        let yielded = Listed { is_size_hidden: true, partitions_without_log: 3, partitions_gone: 3, ..listed };
+        let [_, row, gone, _] = &list(std::slice::from_ref(&yielded))[..] else { panic!() };
+        assert!(row.contains(" gone ") && !row.contains("KiB") && gone.ends_with("are gone."), "{row} {gone}");
+        let [_, row, gone, _] = &list(&[Listed { is_tiered: true, ..yielded }])[..] else { panic!() };
+        assert!(!row.contains("gone") && gone.ends_with("in remote storage."), "{row} {gone}");
     }
 
     #[test]
     fn expired_records_are_not_offered_to_be_given_up() {
-        let lines = incomplete(&[0, 1].map(|partition| Missing::Expired { partition }));
-        assert!(lines.len() == 4 && lines[3].contains("--config retention.ms=-1"), "{lines:?}");
-        assert!(!lines.concat().contains("--partial"));
+        let expired = |partition, loss| Missing::Expired { partition, loss, settings: vec!["retention.bytes".into()] };
+        let lines = incomplete(&[expired(0, Loss::All), expired(1, Loss::Unread(5..20))]);
+        assert!(lines.len() == 4 && lines[3].contains("--config retention.bytes=-1"), "{lines:?}");
+        assert!(lines[2].contains("offsets 5 to 19 of partition 1") && !lines.concat().contains("--partial"));
     }
 }

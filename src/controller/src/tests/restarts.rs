@@ -220,7 +220,11 @@ fn decided_and_replayed_state_match_for_random_requests() {
                 topics: vec![topic(&name, 1 + rng.below(4) as i32, 1)],
                 validate_only: false,
             }),
-            2 => Request::DeleteTopics(DeleteTopics { deleted_by: None, topics: vec![(Some(name), ZERO_UUID)] }),
+            2 => Request::DeleteTopics(DeleteTopics {
+                deleted_by: None,
+                readable: Vec::new(),
+                topics: vec![(Some(name), ZERO_UUID)],
+            }),
             3 => Request::CreatePartitions(CreatePartitions {
                 topics: vec![CreatePartitionsTopic { name, count: 1 + rng.below(8) as i32, assignments: None }],
                 validate_only: false,

@@ -201,6 +201,7 @@ fn topics_are_deleted_by_name_and_by_id() {
     let by_name = |n: &str| (Some(n.to_owned()), ZERO_UUID);
     let request = DeleteTopics {
         deleted_by: None,
+        readable: Vec::new(),
         topics: vec![
             by_name("a"),
             (None, b),
@@ -248,7 +249,7 @@ fn delete_topic_enable_is_read_from_the_active_controller() {
     ]);
     config.configs = ConfigSchema::of(&BrokerConfig::new(settings).unwrap());
     fixture.controller = Controller::new(config);
-    let request = DeleteTopics { deleted_by: None, topics: vec![(Some("a".into()), ZERO_UUID)] };
+    let request = DeleteTopics { deleted_by: None, readable: Vec::new(), topics: vec![(Some("a".into()), ZERO_UUID)] };
     assert_eq!(fixture.submit(Request::DeleteTopics(request)), Err(ApiError::bare(KafkaError::TopicDeletionDisabled)));
     assert_eq!(fixture.image().topic_count(), 1);
 }
@@ -257,7 +258,11 @@ fn delete_topic_enable_is_read_from_the_active_controller() {
 fn a_topic_given_by_name_and_by_id_is_not_deleted() {
     let mut fixture = Fixture::with_brokers(&[1]);
     let id = fixture.create(topic("a", 1, 1)).topic_id;
-    let request = DeleteTopics { deleted_by: None, topics: vec![(Some("a".into()), ZERO_UUID), (None, id)] };
+    let request = DeleteTopics {
+        deleted_by: None,
+        readable: Vec::new(),
+        topics: vec![(Some("a".into()), ZERO_UUID), (None, id)],
+    };
     let Response::DeleteTopics(results) = fixture.submit(Request::DeleteTopics(request)).unwrap() else { panic!() };
     assert_eq!(results.len(), 1);
     assert_eq!(

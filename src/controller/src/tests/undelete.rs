@@ -2,14 +2,28 @@
 
 use super::*;
 use crate::config_schema::config_record;
+use crate::deletions::Expiry;
+use ottla_config::broker_config::DeletedTopicsConfig;
 use ottla_metadata::log_report::LogEnd;
 use ottla_metadata::notes::deletions::{Deletion, DeletionState, Fate, Outcome};
 use ottla_metadata::requests::undelete::*;
 use ottla_metadata::{LeaderRecoveryState, PartitionRegistration};
 use ottla_record::generated::metadata::{MetadataRecord, PartitionChangeRecord};
 
+const DAY_MS: i64 = 24 * 60 * 60 * 1000;
+const KEEPING: DeletedTopicsConfig = DeletedTopicsConfig {
+    retention_ms: DAY_MS,
+    earlier_ms_max: i64::MAX,
+    explicit_delay_ms: None,
+    free_disk_percent: 0,
+};
+
 fn delete(fixture: &mut Fixture, name: &str) {
-    let request = DeleteTopics { topics: vec![(Some(name.into()), ZERO_UUID)], deleted_by: Some("User:a b".into()) };
+    let request = DeleteTopics {
+        topics: vec![(Some(name.into()), ZERO_UUID)],
+        deleted_by: Some("User:a b".into()),
+        readable: Vec::new(),
+    };
     fixture.submit(Request::DeleteTopics(request)).unwrap();
 }
 
@@ -41,13 +55,12 @@ fn request(fixture: &Fixture, id: Uuid, logs: Vec<(i32, KeptLogReport)>) -> Unde
         let broker_epoch = fixture.image().broker(broker).unwrap().epoch;
         (broker, KeptLogs { broker_epoch, reports: [(0, log)].into(), ..KeptLogs::default() })
     };
-    let (brokers, without_remote_segments) = (logs.into_iter().map(response).collect(), Vec::new());
-    UndeleteTopic { id, name: "t".into(), allows_partial: false, configs: Vec::new(), brokers, without_remote_segments }
+    UndeleteTopic { id, name: "t".into(), brokers: logs.into_iter().map(response).collect(), ..Default::default() }
 }
 
 fn undelete(fixture: &mut Fixture, request: UndeleteTopic) -> Result<(Uuid, PartitionRegistration), Vec<Missing>> {
     match fixture.submit(Request::UndeleteTopic(request)).unwrap() {
-        Response::Undeleted(UndeleteResponse::Restored { id, .. }) => {
+        Response::Undeleted(UndeleteResponse::Restored(Restored { id, .. })) => {
             Ok((id, PartitionRegistration::clone(fixture.image().partition(id, 0).unwrap())))
         }
         Response::Undeleted(UndeleteResponse::Incomplete(missing)) => Err(missing),
@@ -119,7 +132,7 @@ fn the_leader_inherits_a_deletion_of_records_that_only_another_replica_knows() {
     let request = request(&fixture, id, vec![(2, log(true, 9, 9)), (3, knowing)]);
     let (id, _) = undelete(&mut fixture, request).unwrap();
     let inheritance = fixture.image().inheritance(id, 0).unwrap();
-    assert_eq!((inheritance.end_offset, inheritance.deleted_prefix), (9, Some((4, 0))));
+    assert_eq!((inheritance.end.offset, inheritance.deleted_prefix), (9, Some((4, 0))));
 }
 
 #[test]
@@ -156,10 +169,10 @@ fn a_fate_follows_restores_and_snapshots_until_the_last_deletion_expires() {
     }
     assert!(matches!(loaded.image().fate(first), Fate::Kept(it) if it.id == second && it.deleted_by == "User:a b"));
 
-    let mut expiry = crate::deletions::Expiry::of(fixture.image(), fixture.now);
-    let day_ms = 24 * 60 * 60 * 1000;
-    assert_eq!(expiry.sweep(fixture.image(), now(fixture.now.mono_ms + day_ms - 1)), None);
-    let decision = expiry.sweep(fixture.image(), now(fixture.now.mono_ms + day_ms)).unwrap();
+    let mut expiry = Expiry::of(fixture.image(), fixture.now);
+    let day_ms = DAY_MS as u64;
+    assert_eq!(expiry.sweep(KEEPING, fixture.image(), now(fixture.now.mono_ms + day_ms - 1)), None);
+    let decision = expiry.sweep(KEEPING, fixture.image(), now(fixture.now.mono_ms + day_ms)).unwrap();
     fixture.replay(&decision.records);
     assert_eq!([first, second].map(|id| fixture.image().fate(id)), [Fate::Erased; 2]);
     assert_eq!(fixture.image().deleted_partitions(second), None);
@@ -211,12 +224,117 @@ fn a_topic_is_taken_for_one_of_streams_only_if_its_name_and_its_settings_agree()
 }
 
 #[test]
-fn the_tiered_records_of_a_partition_without_a_log_count_as_missing() {
+fn logs_that_were_rebuilt_from_remote_storage_lead_but_are_not_taken_for_complete() {
     let (mut fixture, id) = deleted();
-    let resource = Deletion::resource(id);
-    fixture.replay(&[config_record(&resource, "config.remote.storage.enable".to_owned(), Some("true".to_owned()))]);
+    let rebuilt = KeptLogReport { is_from_store: true, ..log(false, 7, 7) };
+    let request = request(&fixture, id, vec![(1, rebuilt.clone()), (2, rebuilt), (3, log(true, 5, 5))]);
+    let missing = Missing::Log { partition: 0, down: vec![], without_log: vec![1, 2], lost: 0 };
+    assert_eq!(undelete(&mut fixture, request.clone()), Err(vec![missing]));
+    let (id, _) = undelete(&mut fixture, UndeleteTopic { allows_partial: true, ..request }).unwrap();
+    assert_eq!(fixture.image().inheritance(id, 0).unwrap().end.offset, 7);
+}
+
+#[test]
+fn what_a_restore_has_given_up_stays_given_up_through_later_ones() {
+    let (mut fixture, first) = deleted();
+    fence(&mut fixture, &[1, 2]);
+    let partial = UndeleteTopic { allows_partial: true, ..request(&fixture, first, vec![(3, log(true, 5, 5))]) };
+    let (second, partition) = undelete(&mut fixture, partial).unwrap();
+    delete(&mut fixture, "t");
+    let mut longer = log(true, 30, 30);
+    longer.end.epochs.push((partition.leader_epoch, 5));
+    let request = request(&fixture, second, vec![(3, longer)]);
+    let (third, _) = undelete(&mut fixture, request).unwrap();
+
+    let image = fixture.image();
+    let end = |from| image.inherited_end(from, third, 0).map(|it| (it.offset, it.leader_epoch));
+    assert_eq!([first, second, third].map(end), [Some((5, Some(0))), Some((30, Some(1))), None]);
+    assert_eq!([first, second].map(|from| image.position_max(from, third, 0)), [Some(5), None]);
+    let records = [(5, 0), (6, 0), (30, 1)];
+    assert_eq!(records.map(|(end, epoch)| image.is_given_up((third, 0), end, epoch)), [false, true, false]);
+}
+
+#[test]
+fn a_partition_whose_brokers_are_all_down_starts_empty_on_another() {
+    let mut fixture = Fixture::with_brokers(&[1, 2]);
+    let id = fixture.create(CreatableTopic { assignments: vec![(0, vec![2])], ..topic("t", -1, -1) }).topic_id;
+    delete(&mut fixture, "t");
+    fence(&mut fixture, &[2]);
     let request = request(&fixture, id, Vec::new());
-    assert_eq!(undelete(&mut fixture, request).unwrap_err()[1..], [Missing::LogOfTiered { partition: 0 }]);
+    assert!(undelete(&mut fixture, request.clone()).is_err());
+    let (_, partition) = undelete(&mut fixture, UndeleteTopic { allows_partial: true, ..request }).unwrap();
+    assert_eq!((partition.leader, partition.replicas), (1, vec![1]));
+}
+
+#[test]
+fn retention_may_take_only_records_that_all_groups_have_read() {
+    let groups = |coordinators, lowest: &[(i32, i64)]| {
+        Some(GroupPositions { coordinators, lowest: lowest.iter().copied().collect() })
+    };
+    let cases = [
+        (Expired::Oldest, false, groups(2, &[]), None),
+        (Expired::Oldest, false, groups(2, &[(0, 6)]), None),
+        (Expired::Oldest, false, groups(2, &[(0, 4)]), Some(Loss::Unread(4..6))),
+        (Expired::Oldest, false, groups(1, &[(0, 0)]), Some(Loss::Unread(2..6))),
+        (Expired::Oldest, false, groups(1, &[(0, 6)]), Some(Loss::MaybeUnread(2..6))),
+        (Expired::Oldest, false, None, Some(Loss::MaybeUnread(2..6))),
+        (Expired::All, false, groups(2, &[(0, 9)]), Some(Loss::All)),
+        (Expired::All, true, None, None),
+    ];
+    for (expired, is_confirmed, groups, loss) in cases {
+        let (mut fixture, id) = deleted();
+        fixture.create(topic("__consumer_offsets", 2, 1));
+        let settings = vec!["retention.bytes".to_owned()];
+        let expiring = Some(Expiring { offsets: 2..6, settings: settings.clone(), is_confirmed });
+        let mut request = request(&fixture, id, vec![(1, KeptLogReport { expired, expiring, ..log(true, 9, 9) })]);
+        request.brokers.get_mut(&1).unwrap().groups = groups.clone();
+        request.allows_partial = true;
+        let expected = loss.map(|loss| vec![Missing::Expired { partition: 0, loss, settings }]);
+        assert_eq!(undelete(&mut fixture, request).err(), expected, "{groups:?}");
+    }
+}
+
+#[test]
+fn a_topic_is_replaced_only_if_the_undelete_succeeds_and_it_is_kept() {
+    let (mut fixture, id) = deleted();
+    let recreate = |fixture: &mut Fixture, key: &str, value: &str| {
+        fixture.create(CreatableTopic { configs: vec![(key.into(), Some(value.into()))], ..topic("t", 2, 1) }).topic_id
+    };
+    let replacement = Some(DeleteTopics { topics: vec![(Some("t".into()), ZERO_UUID)], ..DeleteTopics::default() });
+    let configs = vec![("retention.ms".to_owned(), "7".to_owned())];
+    let request = UndeleteTopic { replacement, configs, ..request(&fixture, id, vec![(1, log(true, 9, 9))]) };
+    recreate(&mut fixture, "file.delete.delay.ms", "0");
+    let error = fixture.submit(Request::UndeleteTopic(request.clone())).unwrap_err();
+    assert_eq!(error.error, KafkaError::PolicyViolation);
+    delete(&mut fixture, "t");
+
+    let recreated = recreate(&mut fixture, "retention.ms", "7");
+    assert!(undelete(&mut fixture, UndeleteTopic { brokers: Default::default(), ..request.clone() }).is_err());
+    assert_eq!(fixture.image().topic_id("t"), Some(recreated));
+    let (restored, _) = undelete(&mut fixture, request.clone()).unwrap();
+    assert_eq!(undelete(&mut fixture, request.clone()).unwrap().0, restored, "a repeated request changes nothing");
+    assert!(matches!(fixture.image().fate(recreated), Fate::Kept(_)));
+    assert_eq!(fixture.image().topic_configs("t").unwrap().get("retention.ms").unwrap(), "7");
+
+    let other = UndeleteTopic { configs: vec![("retention.ms".into(), "8".into())], ..request };
+    assert_eq!(fixture.submit(Request::UndeleteTopic(other)).unwrap_err().error, KafkaError::InvalidRequest);
+}
+
+#[test]
+fn a_lower_period_applies_to_earlier_deletions_unless_they_have_a_delay_of_their_own() {
+    // The periods of a topic with the default, and of one with a delay of 5 seconds.
+    for (earlier_ms_max, expected) in [(i64::MAX, [DAY_MS, 5_000]), (1_000, [1_000, 5_000]), (0, [0, 0])] {
+        let (mut fixture, plain) = deleted();
+        let configs = vec![("file.delete.delay.ms".into(), Some("5000".into()))];
+        let own = fixture.create(CreatableTopic { configs, ..topic("own", 1, 1) }).topic_id;
+        delete(&mut fixture, "own");
+        let config = DeletedTopicsConfig { earlier_ms_max, ..KEEPING };
+        let decision = Expiry::of(fixture.image(), fixture.now).sweep(config, fixture.image(), fixture.now);
+        fixture.replay(&decision.map(|it| it.records).unwrap_or_default());
+        let period = |id| fixture.image().deletion(id).map(|it| it.expires_ms - it.deleted_ms).unwrap();
+        assert_eq!([plain, own].map(period), expected);
+        assert!(fixture.image().deleted_partitions(plain).is_some());
+    }
 }
 
 #[test]
@@ -247,7 +365,7 @@ fn the_oldest_topics_beyond_the_limit_are_erased_together() {
         config_record(&Deletion::resource(id), key, Some(value))
     };
     fixture.replay(&Vec::from_iter((0..10_003).map(note)));
-    let decision = crate::deletions::Expiry::of(fixture.image(), fixture.now).sweep(fixture.image(), fixture.now);
+    let decision = Expiry::of(fixture.image(), fixture.now).sweep(KEEPING, fixture.image(), fixture.now);
     fixture.replay(&decision.unwrap().records);
     let kept = Vec::from_iter(fixture.image().kept_topics().map(|deletion| deletion.deleted_ms));
     assert_eq!((kept.len(), kept.iter().min()), (10_000, Some(&3)));

@@ -17,7 +17,6 @@ use ottla_base::ids::{Uuid, uuid_from_text, uuid_to_text};
 use ottla_config::keys;
 use ottla_record::generated::metadata::ConfigRecord;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::str::{FromStr, Split};
 use std::sync::Arc;
 
@@ -25,7 +24,7 @@ const TOPIC_KEY: &str = "topic";
 const CONFIG_PREFIX: &str = "config.";
 const PARTITIONS_PREFIX: &str = "partitions.";
 const OUTCOME_PREFIX: &str = "outcome.";
-const RESTORED_PREFIX: &str = "restored.";
+const READABLE_KEY: &str = "readable";
 
 /// A value is continued under another key beyond this size, because a string in a record has at most 32,767 bytes.
 const VALUE_BYTES_MAX: usize = 16_000;
@@ -95,17 +94,6 @@ pub struct Outcome {
     pub is_commit: bool,
     pub coordinator_epoch: i32,
     pub transaction_version: i16,
-}
-
-/// What a restored partition has taken over from the deleted one.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Inheritance {
-    /// The records below this offset were written to the deleted topic.
-    pub end_offset: i64,
-    /// The end offset and the leader epoch of the longest DeleteRecords that any replica remembered.
-    pub deleted_prefix: Option<(i64, i32)>,
-    /// How each transaction that the deletion left open ends, by its first offset.
-    pub endings: BTreeMap<i64, Outcome>,
 }
 
 /// The parsed `topic` keys of all notes.
@@ -246,6 +234,11 @@ impl MetadataImage {
         Outcome::parse(self.config(&Deletion::resource(id), &format!("{OUTCOME_PREFIX}{producer_id}"))?)
     }
 
+    /// Whether `principal` has deleted this kept topic, and was allowed to read it at that time.
+    pub fn was_deleted_by_reader(&self, deletion: &Deletion, principal: &str) -> bool {
+        deletion.deleted_by == principal && self.config(&Deletion::resource(deletion.id), READABLE_KEY).is_some()
+    }
+
     /// Returns the settings that a kept topic had.
     pub fn deleted_configs(&self, id: Uuid) -> Configs {
         let settings = self.deletion_keys(id, CONFIG_PREFIX.to_owned());
@@ -264,19 +257,8 @@ impl MetadataImage {
         lines.map(DeletedPartition::parse).collect::<Option<Vec<_>>>().filter(|partitions| !partitions.is_empty())
     }
 
-    /// Returns what a partition has taken over. `None` unless it was restored with records.
-    pub fn inheritance(&self, topic_id: Uuid, index: i32) -> Option<Inheritance> {
-        let id = self.predecessors(topic_id).next()?.id;
-        let key = format!("{RESTORED_PREFIX}{index}");
-        let words = &mut self.config(&Deletion::resource(id), &key)?.split(' ');
-        let (end_offset, deleted_prefix) = (next(words)?, next(words).zip(next(words)));
-        let endings = self.deletion_keys(id, format!("{key}."));
-        let endings = endings.filter_map(|(offset, text)| Some((offset.parse().ok()?, Outcome::parse(text)?)));
-        Some(Inheritance { end_offset, deleted_prefix, endings: endings.collect() })
-    }
-
     /// Returns the keys of a note that begin with `prefix`, without it, and their values.
-    fn deletion_keys(&self, id: Uuid, prefix: String) -> impl Iterator<Item = (&str, &str)> {
+    pub(super) fn deletion_keys(&self, id: Uuid, prefix: String) -> impl Iterator<Item = (&str, &str)> {
         let keys = self.configs(&Deletion::resource(id)).map(|keys| keys.range(prefix.clone()..));
         keys.into_iter().flatten().map_while(move |(key, value)| Some((key.strip_prefix(&prefix)?, value.as_str())))
     }
@@ -304,6 +286,11 @@ impl Deletion {
         };
         let next_id = uuid_to_text(self.next_id);
         (TOPIC_KEY.to_owned(), format!("{state} {name} {next_id} {deleted_ms} {expires_ms} {deleted_by}"))
+    }
+
+    /// Returns the key and the value which say that [`Self::deleted_by`] was allowed to read the topic.
+    pub fn readable_entry() -> (String, String) {
+        (READABLE_KEY.to_owned(), true.to_string())
     }
 
     /// Returns the other keys and values of a kept topic's note.
@@ -340,6 +327,20 @@ impl Deletion {
 }
 
 impl DeletedPartition {
+    /// Returns the replicas that partition `index` gets if it is restored now. If none of its own is running, another
+    /// broker replaces the first one, so that the partition can have a leader.
+    pub fn next_replicas(&self, image: &MetadataImage, index: i32) -> Vec<i32> {
+        let mut replicas = self.replicas.clone();
+        if replicas.iter().all(|id| image.broker(*id).is_none_or(|broker| !broker.is_active())) {
+            let running = Vec::from_iter(image.brokers().filter(|broker| broker.is_active()));
+            let turn = (index.unsigned_abs() as usize).checked_rem(running.len());
+            if let Some((first, turn)) = replicas.first_mut().zip(turn) {
+                *first = running[turn].id;
+            }
+        }
+        replicas
+    }
+
     fn of(partition: &PartitionRegistration) -> DeletedPartition {
         // Without ELR, the ISR of a partition that waits for a comparison of logs only names a candidate.
         let is_isr_in_doubt =
@@ -379,6 +380,11 @@ impl DeletedPartition {
 }
 
 impl Outcome {
+    /// Returns the outcome of a transaction that no coordinator has decided.
+    pub fn abort(producer_id: i64, producer_epoch: i16) -> Outcome {
+        Outcome { producer_id, producer_epoch, is_commit: false, coordinator_epoch: 0, transaction_version: 0 }
+    }
+
     /// Returns the key and the value that hold this outcome in a kept topic's note.
     pub fn entry(&self) -> (String, String) {
         (format!("{OUTCOME_PREFIX}{}", self.producer_id), self.text())
@@ -394,12 +400,12 @@ impl Outcome {
         }
     }
 
-    fn text(&self) -> String {
+    pub(super) fn text(&self) -> String {
         let Outcome { producer_id, producer_epoch, is_commit, coordinator_epoch, transaction_version } = self;
         format!("{producer_id} {producer_epoch} {is_commit} {coordinator_epoch} {transaction_version}")
     }
 
-    fn parse(text: &str) -> Option<Outcome> {
+    pub(super) fn parse(text: &str) -> Option<Outcome> {
         let words = &mut text.split(' ');
         Some(Outcome {
             producer_id: next(words)?,
@@ -411,16 +417,6 @@ impl Outcome {
     }
 }
 
-impl Inheritance {
-    /// Returns the keys and values that hold this in the note of a restored topic.
-    pub fn entries(&self, index: i32) -> Vec<(String, String)> {
-        let key = format!("{RESTORED_PREFIX}{index}");
-        let endings = self.endings.iter().map(|(offset, outcome)| (format!("{key}.{offset}"), outcome.text()));
-        let deleted = self.deleted_prefix.map(|(offset, epoch)| format!(" {offset} {epoch}")).unwrap_or_default();
-        endings.chain((self.end_offset > 0).then(|| (key.clone(), format!("{}{deleted}", self.end_offset)))).collect()
-    }
-}
-
-fn next<T: FromStr>(words: &mut Split<'_, char>) -> Option<T> {
+pub(super) fn next<T: FromStr>(words: &mut Split<'_, char>) -> Option<T> {
     words.next()?.parse().ok()
 }

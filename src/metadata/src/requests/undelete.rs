@@ -1,12 +1,14 @@
 //! The messages of `ottla undelete`: between the command and a broker, between brokers, and to the controller. Serde
 //! encodes them, so the names of fields and variants are part of the protocol, and a new field needs a default.
 
+use super::DeleteTopics;
 use crate::log_report::LogEnd;
 use crate::notes::deletions::Deletion;
 use ottla_base::ids::Uuid;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Range;
 
 /// The first byte of an [`UndeleteRequest`] in Ottla's own API. The response is a `Result<UndeleteResponse, ApiError>`.
 pub const TAG: u8 = 0x59;
@@ -15,17 +17,7 @@ pub const TAG: u8 = 0x59;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UndeleteRequest {
     List,
-    Undelete {
-        topic: String,
-        /// The id of the deleted topic. Without it, the last deletion of this name is meant.
-        id: Option<Uuid>,
-        /// The new name, if it differs.
-        name: Option<String>,
-        /// Whether to give up what is [`Missing`], except for [`Missing::Expired`].
-        allows_partial: bool,
-        /// Settings that replace those of the deleted topic.
-        configs: Vec<(String, String)>,
-    },
+    Undelete(Undelete),
     /// Erases the deleted topic with this id, or else all of this name.
     Purge {
         topic: String,
@@ -33,18 +25,27 @@ pub enum UndeleteRequest {
     },
 }
 
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Undelete {
+    pub topic: String,
+    /// The id of the deleted topic. Without it, the last deletion of this name is meant.
+    pub id: Option<Uuid>,
+    /// The new name, if it differs.
+    pub name: Option<String>,
+    /// Whether to give up what is [`Missing`], except for [`Missing::Expired`].
+    pub allows_partial: bool,
+    /// Settings that replace those of the deleted topic.
+    pub configs: Vec<(String, String)>,
+    /// Whether to delete a topic that has the new name, in the same step.
+    #[serde(default)]
+    pub replaces: bool,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UndeleteResponse {
     /// The topics by name, and then by the time of their deletion.
     Listed(Vec<Listed>),
-    Restored {
-        name: String,
-        id: Uuid,
-        partitions: usize,
-        given_up: Vec<Missing>,
-        /// The partitions whose oldest records have passed `retention.ms`, and will be deleted soon.
-        expiring: Vec<i32>,
-    },
+    Restored(Restored),
     /// Nothing was restored.
     Incomplete(Vec<Missing>),
     Purged {
@@ -54,6 +55,23 @@ pub enum UndeleteResponse {
     },
 }
 
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restored {
+    pub name: String,
+    pub id: Uuid,
+    pub partitions: usize,
+    pub given_up: Vec<Missing>,
+    /// The partitions whose oldest records retention will delete soon. All groups have read those, or the user has
+    /// confirmed it.
+    pub expiring: Vec<i32>,
+    /// The id of the topic that had the name, and is now kept as a deleted topic.
+    #[serde(default)]
+    pub replaced: Option<Uuid>,
+    /// Whether the cluster has an authorizer, and the ACLs of the old name do not apply to the topic.
+    #[serde(default)]
+    pub has_other_acls: bool,
+}
+
 /// A topic that can be brought back.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listed {
@@ -61,10 +79,32 @@ pub struct Listed {
     pub partitions: usize,
     /// The size of each partition's largest log on the running brokers, added up. Tiered segments do not count.
     pub bytes: u64,
+    /// Whether `bytes` is 0 because the user may not see sizes.
+    #[serde(default)]
+    pub is_size_hidden: bool,
     /// The number of partitions of which no running broker has a log.
     pub partitions_without_log: usize,
+    /// How many of those are gone for good, because all their brokers have responded.
+    #[serde(default)]
+    pub partitions_gone: usize,
+    /// Whether a partition without a log still has its records in remote storage.
+    #[serde(default)]
+    pub is_tiered: bool,
+    /// The values of `retention.ms` and `retention.bytes` that the topic had, if the user may see its settings.
+    #[serde(default)]
+    pub retention: BTreeMap<String, i64>,
+    /// Whether the user has the permissions to undelete the topic under some name.
+    #[serde(default)]
+    pub may_undelete: bool,
     /// The brokers with a replica that have too little free disk space to keep deleted topics.
     pub brokers_low_on_space: Vec<i32>,
+}
+
+impl Listed {
+    /// Whether an undelete could return no record.
+    pub fn is_gone(&self) -> bool {
+        self.partitions_gone == self.partitions && !self.is_tiered
+    }
 }
 
 /// Why a topic cannot be brought back completely.
@@ -90,14 +130,30 @@ pub enum Missing {
     RemoteSegments {
         partition: i32,
     },
-    /// A tiered partition has no local log. It would start empty, which also gives up its remote segments.
-    LogOfTiered {
-        partition: i32,
-    },
-    /// Retention would delete all records at once. A request that sets `retention.ms` does not get this.
+    /// Retention would delete records right after the restore. This cannot be given up.
     Expired {
         partition: i32,
+        #[serde(default)]
+        loss: Loss,
+        /// The settings whose values cause that.
+        #[serde(default = "retention_ms_only")]
+        settings: Vec<String>,
     },
+}
+
+fn retention_ms_only() -> Vec<String> {
+    vec![ottla_config::keys::topic::RETENTION_MS.to_owned()]
+}
+
+/// The records of a partition that retention would delete.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Loss {
+    #[default]
+    All,
+    /// A group has not read these offsets.
+    Unread(Range<i64>),
+    /// It is not known whether all groups have read these offsets, because a coordinator has not responded.
+    MaybeUnread(Range<i64>),
 }
 
 impl fmt::Display for Missing {
@@ -120,11 +176,16 @@ impl fmt::Display for Missing {
                 "partition {partition} has a transaction of producer {producer_id} from offset {first_offset} whose \
                  outcome is not known"
             ),
-            Missing::Expired { partition } => {
-                write!(f, "all records of partition {partition} have passed retention.ms, and would be deleted at once")
-            }
-            Missing::LogOfTiered { partition } => {
-                write!(f, "partition {partition} has no local log, without which its tiered records are lost too")
+            Missing::Expired { partition, loss, .. } => {
+                let (offsets, why) = match loss {
+                    Loss::All => return write!(f, "retention would delete all records of partition {partition}"),
+                    Loss::Unread(offsets) => (offsets, "which a consumer group has not read"),
+                    Loss::MaybeUnread(offsets) => {
+                        (offsets, "and a coordinator has not said whether its groups have read them")
+                    }
+                };
+                let (first, last) = (offsets.start, offsets.end.saturating_sub(1));
+                write!(f, "retention would delete the offsets {first} to {last} of partition {partition}, {why}")
             }
             Missing::RemoteSegments { partition } => {
                 write!(f, "partition {partition} is missing segments in remote storage")
@@ -142,6 +203,9 @@ pub struct KeptLogsRequest {
     /// The broker applies the metadata up to this offset first.
     pub metadata_offset: i64,
     pub question: KeptLogsQuestion,
+    /// For reports, the settings that replace those of the deleted topic.
+    #[serde(default)]
+    pub configs: Vec<(String, String)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -165,6 +229,21 @@ pub struct KeptLogs {
     pub is_low_on_space: bool,
     /// By partition.
     pub reports: BTreeMap<i32, KeptLogReport>,
+    /// It comes with the reports, unless a coordinator of the broker cannot respond.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub groups: Option<GroupPositions>,
+    /// Why the broker could not list the remote segments, or rebuild a missing log from them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub store_error: Option<String>,
+}
+
+/// How far the groups of one broker's coordinators had read a deleted topic.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupPositions {
+    /// The number of partitions of `__consumer_offsets` that this covers.
+    pub coordinators: usize,
+    /// The lowest position of a group, by partition. It is empty if no group has an offset in the topic.
+    pub lowest: BTreeMap<i32, i64>,
 }
 
 /// What a broker has found when it opened a kept log.
@@ -181,9 +260,25 @@ pub struct KeptLogReport {
     /// The end offset and the leader epoch of the last DeleteRecords.
     pub deleted_prefix: Option<(i64, i32)>,
     pub expired: Expired,
+    /// The details, unless nothing has expired.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expiring: Option<Expiring>,
+    /// Whether the log was rebuilt from remote storage, and so says nothing about the records that were not uploaded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_from_store: bool,
 }
 
-/// How many records of a log have passed `retention.ms`.
+/// The records that retention would delete from a restored log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Expiring {
+    pub offsets: Range<i64>,
+    /// The settings whose values cause that.
+    pub settings: Vec<String>,
+    /// Whether the user has accepted it, by giving those settings the values that the deleted topic had.
+    pub is_confirmed: bool,
+}
+
+/// How many records retention would delete from a restored log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Expired {
     #[default]
@@ -200,7 +295,7 @@ pub struct OpenTransaction {
 }
 
 /// Asks the controller to restore a topic from the logs that brokers have reported.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct UndeleteTopic {
     pub id: Uuid,
     pub name: String,
@@ -210,4 +305,7 @@ pub struct UndeleteTopic {
     pub brokers: BTreeMap<i32, KeptLogs>,
     /// The partitions that are missing segments in remote storage.
     pub without_remote_segments: Vec<i32>,
+    /// The deletion that is carried out first, in the same batch, if a topic has the name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replacement: Option<DeleteTopics>,
 }

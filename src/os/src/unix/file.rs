@@ -71,7 +71,12 @@ fn write_some_at(file: &File, parts: &[IoSlice<'_>], offset: u64) -> io::Result<
 pub fn space(path: &Path) -> io::Result<crate::file::Space> {
     let volume = rustix::fs::statvfs(path)?;
     let bytes = |blocks: u64| blocks.saturating_mul(volume.f_frsize);
-    Ok(crate::file::Space { total_bytes: bytes(volume.f_blocks), usable_bytes: bytes(volume.f_bavail) })
+    Ok(crate::file::Space {
+        total_bytes: bytes(volume.f_blocks),
+        usable_bytes: bytes(volume.f_bavail),
+        total_inodes: volume.f_files,
+        usable_inodes: volume.f_favail,
+    })
 }
 
 pub fn is_writable(path: &Path) -> bool {

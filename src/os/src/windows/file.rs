@@ -166,7 +166,7 @@ pub fn space(path: &Path) -> io::Result<Space> {
     let (name, mut usable_bytes, mut total_bytes) = (wide(name), 0, 0);
     // SAFETY: the name ends with a zero, and each output is a valid `u64` or null.
     check(unsafe { GetDiskFreeSpaceExW(name.as_ptr(), &mut usable_bytes, &mut total_bytes, null_mut()) })?;
-    Ok(Space { total_bytes, usable_bytes })
+    Ok(Space { total_bytes, usable_bytes, ..Space::default() })
 }
 
 pub fn is_writable(path: &Path) -> bool {

@@ -1,13 +1,15 @@
 //! What the leader of a restored partition does before it serves. It repeats a DeleteRecords that its log has missed.
 //! And it ends the transactions that the deletion of its topic left open: no coordinator will, and the producer's next
-//! transaction would otherwise decide them.
+//! transaction would otherwise decide them. After an unclean election, the log may also end inside a transaction that
+//! was complete in the restored log. Its outcome is lost, so it is aborted.
 
 use super::{Acks, AppendResult, FetchWait, Partition, PartitionAppend};
 use ottla_base::clock::Now;
 use ottla_coordinator::entries::Marker;
 use ottla_coordinator::runtime::TransactionResult;
-use ottla_metadata::notes::deletions::{Inheritance, Outcome};
-use ottla_storage::log::{AppendOrigin, DeletedPrefix, LogError, Producer};
+use ottla_metadata::notes::deletions::Outcome;
+use ottla_metadata::notes::inheritance::Inheritance;
+use ottla_storage::log::{AppendOrigin, DeletedPrefix, LogError, Producer, ProducerStateEntry};
 
 impl<P, F: FetchWait> Partition<P, F> {
     /// Appends the markers that the log is still missing. Call it directly after [`Self::lead`]. After an error the
@@ -18,7 +20,7 @@ impl<P, F: FetchWait> Partition<P, F> {
         token: impl Fn() -> P,
         now: Now,
     ) -> (Vec<(P, AppendResult)>, Result<(), LogError>) {
-        self.log.set_inherited_end(inheritance.end_offset);
+        self.log.set_inherited_end(inheritance.end.offset);
         if let Some((end_offset, leader_epoch)) = inheritance.deleted_prefix {
             self.repeat_deletion(DeletedPrefix { end_offset, leader_epoch });
         }
@@ -44,16 +46,25 @@ impl<P, F: FetchWait> Partition<P, F> {
     }
 
     fn missing_markers(&self, inheritance: &Inheritance) -> Vec<Marker> {
-        let marker = |(first_offset, outcome): (&i64, &Outcome)| {
-            let known = self.log.producer(outcome.producer_id)?;
+        let is_inherited = |first_offset: i64| {
+            let epoch = self.log.epochs().epoch_for_offset(first_offset.max(self.log.log_start_offset()));
+            // A marker among lost offsets may still be repaired.
+            let is_known = inheritance.end.leader_epoch.is_some() && self.log.lost().is_empty();
+            is_known && epoch.is_some_and(|epoch| inheritance.end.covers(first_offset + 1, epoch))
+        };
+        let marker = |known: &ProducerStateEntry| {
+            let first_offset = known.current_txn_first_offset?;
+            let stored = inheritance.endings.get(&first_offset).filter(|it| it.producer_id == known.producer_id);
+            let abort = || is_inherited(first_offset).then(|| Outcome::abort(known.producer_id, known.producer_epoch));
+            let outcome = stored.copied().or_else(abort)?;
             // The epochs are at least those of the log, which would reject the marker otherwise.
-            (known.current_txn_first_offset == Some(*first_offset)).then(|| Marker {
+            Some(Marker {
                 producer: Producer { id: outcome.producer_id, epoch: outcome.producer_epoch.max(known.producer_epoch) },
                 result: if outcome.is_commit { TransactionResult::Commit } else { TransactionResult::Abort },
                 coordinator_epoch: outcome.coordinator_epoch.max(known.coordinator_epoch),
                 transaction_version: 0,
             })
         };
-        inheritance.endings.iter().filter_map(marker).collect()
+        self.log.producers().filter_map(marker).collect()
     }
 }

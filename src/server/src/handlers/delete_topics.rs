@@ -49,6 +49,15 @@ fn needs_guard(context: &RequestContext, request: &DeleteTopicsRequest) -> bool 
             || request.topics.iter().any(|topic| Some(topic.topic_id) == id))
 }
 
+/// Returns the request to delete `topics`, with what a later undelete has to know about the caller.
+pub(super) fn as_caller(context: &RequestContext, topics: Vec<(Option<String>, Uuid)>) -> DeleteTopics {
+    let image = context.node().metadata.latest();
+    let names = topics.iter().filter_map(|(name, id)| name.as_deref().or(image.topic_name(*id).map(|name| &**name)));
+    let readable =
+        names.filter(|name| context.holds(Operation::Read, Resource::Topic(name))).map(str::to_owned).collect();
+    DeleteTopics { topics, deleted_by: context.requester().map(|requester| requester.principal), readable }
+}
+
 async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
     let version = context.version();
     let node = context.node();
@@ -97,8 +106,7 @@ async fn handle(context: RequestContext, request: DeleteTopicsRequest) -> Delete
         });
         response.throttle_time_ms = quota.throttle();
     }
-    let deleted_by = context.requester().map(|requester| requester.principal);
-    let asked = Request::DeleteTopics(DeleteTopics { topics: topics.clone(), deleted_by });
+    let asked = Request::DeleteTopics(as_caller(&context, topics.clone()));
     let reply = match context.decide(asked, request.timeout_ms).await {
         Ok(Response::DeleteTopics(results)) => Ok(results),
         Ok(_) => Err(ApiError::bare(KafkaError::UnknownServerError)),

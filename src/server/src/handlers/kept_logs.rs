@@ -3,18 +3,21 @@
 //! Behaviour
 //! - The caller needs CLUSTER_ACTION. It has authorized the user of `ottla undelete`.
 //! - The broker first applies the metadata that the caller has seen.
+//! - Before it reports the logs of a tiered topic, it rebuilds the missing ones from remote storage.
 
 use crate::node::Node;
 use crate::request::context::RequestContext;
 use crate::request::reply::Reply;
 use bytes::{Bytes, BytesMut};
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_base::ids::Uuid;
 use ottla_controller::wire;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::image::MetadataImage;
 use ottla_metadata::requests::undelete::{KEPT_LOGS_TAG, KeptLogs, KeptLogsQuestion, KeptLogsRequest};
 use ottla_net::time;
 use ottla_protocol::api::PEER;
+use ottla_storage::remote_log::RemoteSegments;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,15 +36,17 @@ pub(super) async fn handle(context: RequestContext, body: Bytes) -> Reply {
     context.reply_with(|out, _| wire::encode(&response, out))
 }
 
-/// Asks the unfenced brokers of `image`, and returns the responses by broker id. An earlier release sends none.
+/// Asks the unfenced brokers of `image`, and returns the responses by broker id. Kafka sends none.
 pub(super) async fn ask_all(
     node: &Arc<Node>,
     image: &MetadataImage,
     question: KeptLogsQuestion,
+    configs: &[(String, String)],
 ) -> BTreeMap<i32, KeptLogs> {
     let mut asking = JoinSet::new();
     for id in image.alive_brokers().map(|broker| broker.id) {
-        let (node, request) = (Arc::clone(node), KeptLogsRequest { metadata_offset: image.last_offset(), question });
+        let request = KeptLogsRequest { metadata_offset: image.last_offset(), question, configs: configs.to_vec() };
+        let node = Arc::clone(node);
         asking.spawn(async move { Some((id, ask(node, id, request).await?)) });
     }
     asking.join_all().await.into_iter().flatten().collect()
@@ -62,15 +67,23 @@ async fn respond(node: Arc<Node>, request: KeptLogsRequest) -> Result<KeptLogs, 
     {
         return Err(ApiError::bare(KafkaError::RequestTimedOut));
     }
+    let image = node.metadata.image_full();
+    let mut response = KeptLogs { broker_epoch: node.controller.broker_epoch(), ..KeptLogs::default() };
+    let remote = match request.question {
+        KeptLogsQuestion::Reports(id) => prepare_reports(&node, id, &image, &mut response).await,
+        KeptLogsQuestion::Sizes | KeptLogsQuestion::Erase => BTreeMap::new(),
+    };
     let work = move || {
-        let (replicas, image) = (&node.replicas, node.metadata.image_full());
-        let mut response = KeptLogs { broker_epoch: node.controller.broker_epoch(), ..KeptLogs::default() };
+        let replicas = &node.replicas;
         match request.question {
             KeptLogsQuestion::Sizes => {
                 response.sizes = replicas.kept_sizes(&image);
                 response.is_low_on_space = replicas.is_too_full_to_keep();
             }
-            KeptLogsQuestion::Reports(id) => response.reports = replicas.report_kept(id, &image),
+            KeptLogsQuestion::Reports(id) => {
+                let remote = |index| remote.get(&index).cloned().unwrap_or_default();
+                response.reports = replicas.report_kept(id, &request.configs, remote, &image);
+            }
             KeptLogsQuestion::Erase => {
                 let latest = || Arc::clone(&node.metadata.latest());
                 let left = replicas.directories().indexes().filter(|it| !replicas.remove_kept_logs(*it, latest));
@@ -82,4 +95,28 @@ async fn respond(node: Arc<Node>, request: KeptLogsRequest) -> Result<KeptLogs, 
         Ok(response)
     };
     tokio::task::spawn_blocking(work).await.unwrap_or_else(|_| Err(ApiError::bare(KafkaError::BrokerNotAvailable)))
+}
+
+/// Adds the groups' positions to `response`, and rebuilds missing logs. Returns the remote segments by partition.
+async fn prepare_reports(
+    node: &Node,
+    id: Uuid,
+    image: &Arc<MetadataImage>,
+    response: &mut KeptLogs,
+) -> BTreeMap<i32, RemoteSegments> {
+    let Some((deletion, partitions)) = image.deletion(id).zip(image.deleted_partitions(id)) else {
+        return BTreeMap::new();
+    };
+    let partitions = i32::try_from(partitions.len()).unwrap_or(i32::MAX);
+    response.groups = node.groups.kept_positions(deletion, partitions).await.ok();
+    let Some(remote) = node.remote.as_ref().filter(|_| image.was_tiered(id)) else { return BTreeMap::new() };
+    let segments = match remote.kept_segments(id, partitions).await {
+        Ok(segments) => segments,
+        Err(error) => {
+            response.store_error = Some(error.to_string());
+            return BTreeMap::new();
+        }
+    };
+    response.store_error = remote.rebuild_kept(deletion, image).await.err().map(|error| error.to_string());
+    segments
 }

@@ -9,6 +9,7 @@ use crate::errors::check;
 use crate::replica::Replica;
 use crate::replica::fetchers::RemoteStart;
 use crate::telemetry::metrics::TopicMeter;
+use bytes::Bytes;
 use ottla_base::errors::KafkaError;
 use ottla_net::task::boxed;
 use ottla_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
@@ -101,15 +102,20 @@ impl RemoteLogManager {
         start: i64,
         segment: &RemoteSegment,
     ) -> Result<()> {
-        let end = segment.offsets.end;
-        let epochs = self.index(segment, Index::LeaderEpochs).await?;
-        let epochs = std::str::from_utf8(&epochs).ok().and_then(EpochCache::parse);
-        let epochs =
-            epochs.filter(|epochs| epochs.epoch_for_offset(end - 1).is_none_or(|it| it == segment.last_epoch()));
-        let epochs = epochs.ok_or_else(|| Error("its leader epochs are corrupt".to_owned()))?;
-        let producers = self.index(segment, Index::ProducerSnapshot).await?;
+        let (end, (epochs, producers)) = (segment.offsets.end, self.state_after(segment).await?);
         let replica = Arc::clone(replica);
         let begin = move || replica.start_after_remote(&asked, start..end, (epochs, &producers));
         Ok(tokio::task::spawn_blocking(begin).await??)
+    }
+
+    /// Downloads the leader epochs and the producer snapshot at the end of a segment.
+    pub(super) async fn state_after(&self, segment: &RemoteSegment) -> Result<(EpochCache, Bytes)> {
+        let last_offset = segment.offsets.end - 1;
+        let epochs = self.index(segment, Index::LeaderEpochs).await?;
+        let epochs = std::str::from_utf8(&epochs).ok().and_then(EpochCache::parse);
+        let epochs =
+            epochs.filter(|epochs| epochs.epoch_for_offset(last_offset).is_none_or(|it| it == segment.last_epoch()));
+        let epochs = epochs.ok_or_else(|| Error("its leader epochs are corrupt".to_owned()))?;
+        Ok((epochs, self.index(segment, Index::ProducerSnapshot).await?))
     }
 }

@@ -1,4 +1,4 @@
-//! The logs of deleted topics that this node keeps. `manager/kept.rs` and `manager/adoption.rs` act on them.
+//! The logs of deleted topics that this node keeps. `kept`, `kept_removal` and `adoption` in `manager` act on them.
 //!
 //! Locks are taken in this order: a directory's `removing`, an entry's state, a retired replica. The map is locked only
 //! for a look-up or a change.
@@ -53,6 +53,13 @@ impl KeptLogs {
         let key = (log.topic_id, log.index, log.directory);
         let state = DiskMutex::new(State { unsealed, ..State::default() });
         self.entries.lock().insert(key, Arc::new(Entry { log, state }));
+    }
+
+    /// Returns the entry of a log that may not exist yet.
+    pub(super) fn add_unless_known(&self, log: KeptLog) -> Arc<Entry> {
+        let key = (log.topic_id, log.index, log.directory);
+        let new = || Arc::new(Entry { log, state: DiskMutex::new(State::default()) });
+        Arc::clone(self.entries.lock().entry(key).or_insert_with(new))
     }
 
     /// Forgets a log. `state` is the entry's.

@@ -68,6 +68,7 @@ mod failures;
 mod future_logs;
 mod hung;
 mod kept;
+mod kept_removal;
 mod leftovers;
 mod log_events;
 mod lookups;

@@ -23,7 +23,7 @@ use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, is_internal_topic};
 use ottla_base::sync::Mutex;
 use ottla_config::TopicSettings;
-use ottla_metadata::notes::deletions::Inheritance;
+use ottla_metadata::notes::inheritance::Inheritance;
 use ottla_metadata::partition::PartitionRegistration;
 use ottla_metadata::requests::AlteredPartition;
 use ottla_net::time::{self, Instant};

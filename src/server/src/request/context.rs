@@ -488,6 +488,16 @@ impl RequestContext {
         Racing::of(self).map_or(decision, |racing| racing.check_permission(operation, resource, decision))
     }
 
+    /// Whether the caller has a permission that this request does not need, but records for a later one.
+    pub(crate) fn holds(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        let holds = |caller: &Caller| {
+            let authorization = self.node().security.authorization.as_ref();
+            authorization
+                .is_none_or(|it| it.authorize(caller, self.header.api_key, operation, resource, Audit::Quiet).is_ok())
+        };
+        self.caller().is_some_and(holds)
+    }
+
     /// Whether there is any topic that the caller may write to.
     pub(crate) fn may_write_some_topic(&self) -> bool {
         let may = |caller: &Caller| {

@@ -30,6 +30,8 @@ use ottla_coordinator::group::{
 use ottla_coordinator::runtime::{STEPS_LARGE, StateMachine};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::features::{GROUP_VERSION, STREAMS_VERSION};
+use ottla_metadata::notes::deletions::Deletion;
+use ottla_metadata::requests::undelete::GroupPositions;
 use ottla_record::compression::{Compression, CompressionType};
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -210,6 +212,26 @@ impl GroupCoordinators {
             |coordinator, filters| coordinator.list_groups(&filters.0, &filters.1),
         )
         .await
+    }
+
+    /// Returns how far the groups of this node had read a kept topic.
+    pub(crate) async fn kept_positions(
+        &self,
+        deletion: &Deletion,
+        partitions: i32,
+    ) -> Result<GroupPositions, KafkaError> {
+        let shards = self.read_all(
+            Arc::new((deletion.clone(), partitions)),
+            // Nothing counts the kept offsets, and this is rare.
+            |_, _| STEPS_LARGE,
+            |coordinator, topic| coordinator.lowest_kept_positions(&topic.0, topic.1),
+        );
+        let shards = shards.await?;
+        let mut positions = GroupPositions { coordinators: shards.len(), ..GroupPositions::default() };
+        for (partition, offset) in shards.into_iter().flatten() {
+            positions.lowest.entry(partition).and_modify(|lowest| *lowest = offset.min(*lowest)).or_insert(offset);
+        }
+        Ok(positions)
     }
 
     /// Counts the groups of each shard of this node. Blocks, so it must not run on a data worker.

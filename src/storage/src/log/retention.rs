@@ -8,25 +8,30 @@ use super::error::{LogError, ReadError, StorageError, log_error_of_read};
 use super::files::DELETED_SUFFIX;
 use super::recovery::deleted_markers::end_transactions_below;
 use super::segment::{Indexes, Segment};
-use super::{Log, LogEffect, LogSnapshot};
+use super::{Log, LogConfig, LogEffect, LogSnapshot};
+use crate::remote_log::{RemoteSegments, TieredLog};
 use ottla_base::clock::Now;
-use ottla_metadata::requests::undelete::Expired;
 use std::ops::Range;
 use std::sync::Arc;
 
 impl Log {
-    /// Returns how much of the log the next check of `retention.ms` would delete.
-    pub(crate) fn expired(&self, now: Now) -> Result<Expired, StorageError> {
-        let mut expired = Expired::Nothing;
-        let may_expire =
-            self.config.delete && self.config.retention_ms >= 0 && self.log_start_offset < self.log_end_offset;
-        for segment in self.segments.iter().filter(|segment| may_expire && segment.size() > 0) {
-            if !segment.is_older_than(self.config.retention_ms, now.wall_ms)? {
-                return Ok(expired);
-            }
-            expired = Expired::Oldest;
-        }
-        Ok(if expired == Expired::Oldest { Expired::All } else { expired })
+    /// Returns the log start offset that retention would leave with `config`, once all records are committed. `remote`
+    /// has the segments in remote storage.
+    pub(crate) fn retained_start(
+        &self,
+        remote: &RemoteSegments,
+        config: &LogConfig,
+        wall_ms: i64,
+    ) -> Result<i64, StorageError> {
+        let mut log = self.new_snapshot();
+        log.high_watermark = self.log_end_offset;
+        let start = TieredLog { log: &log, remote }.retained_start(config, wall_ms);
+        // That covers only closed segments. The active one is rolled when it expires.
+        let Some(active) = self.segments.last().filter(|it| config.delete && it.base_offset <= start) else {
+            return Ok(start);
+        };
+        let is_old = config.retention_ms >= 0 && active.is_older_than(config.retention_ms, wall_ms)?;
+        Ok(if is_old || config.retention_bytes == 0 { self.log_end_offset } else { start })
     }
 
     /// Raises the log start offset, for DeleteRecords or to follow a leader's. Returns false if it is at or above

@@ -44,7 +44,7 @@ pub fn suffixed_dir_name(topic: &str, partition: i32, kind: DirKind, rng: &mut R
 }
 
 /// Returns the name of a log that is kept for `ottla undelete`. To Kafka it is one that is to be removed.
-pub(crate) fn kept_dir_name(topic: &str, partition: i32, topic_id: Uuid) -> String {
+pub fn kept_dir_name(topic: &str, partition: i32, topic_id: Uuid) -> String {
     with_suffix(topic, partition, &format!("{KEPT_PREFIX}{:032x}", topic_id.as_u128()), DirKind::Delete)
 }
 

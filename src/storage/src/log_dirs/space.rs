@@ -97,7 +97,7 @@ mod tests {
     const GIB: u64 = 1 << 30;
 
     fn space(total_bytes: u64, usable_bytes: u64) -> Volume {
-        Volume::of(Space { total_bytes, usable_bytes }, None)
+        Volume::of(Space { total_bytes, usable_bytes, ..Space::default() }, None)
     }
 
     #[test]
@@ -143,7 +143,13 @@ mod tests {
     #[test]
     fn a_nearly_full_ci_machine_takes_records_and_a_fuller_one_does_with_a_smaller_margin() {
         let fits = |usable_bytes, margin| {
-            Admission::of(Volume::of(Space { total_bytes: 60 * GIB, usable_bytes }, margin), true, 2, 1).fits
+            Admission::of(
+                Volume::of(Space { total_bytes: 60 * GIB, usable_bytes, ..Space::default() }, margin),
+                true,
+                2,
+                1,
+            )
+            .fits
         };
         assert_eq!([fits(449 * MIB, None), fits(50 * MIB, None), fits(50 * MIB, Some(MIB))], [true, false, true]);
     }

@@ -3,22 +3,36 @@
 //! A kept log's directory is named like any that is to be removed, so Kafka and earlier releases remove it. The name
 //! has the deleted topic's id. The checkpoints no longer list the log, so its offsets are in a file of its own.
 //!
+//! `outlook` says what retention would do after a restore, `trim` removes what a restore has given up, `shortage` says
+//! how much the logs have to yield, and `tiered` rebuilds a log that has yielded from remote storage.
+//!
 //! Invariants
 //! - A kept log is never partly removed: [`KeptLog::give_up`] renames it first.
 //! - A log is reported as intact only if it was opened, and reaches the end that its last owner has recorded.
 //! - A sealed log is closed cleanly, however small it is. A recovery would truncate a corrupt last batch.
 //! - After a crash in [`KeptLog::adopt`], the log is either still kept or the new partition's.
 
+mod outlook;
+mod shortage;
+#[cfg(test)]
+mod tests;
+mod tiered;
+mod trim;
+
+pub use outlook::Outlook;
+pub use shortage::Shortage;
+pub use tiered::RemoteEnd;
+pub use trim::Trimmed;
+
 use super::KnownLog;
 use super::found::has_no_segment;
 use crate::log::topic_id::write_topic_id;
 use crate::log::{Log, LogConfig, LogError, OpenParams, StorageError};
 use crate::log_dirs::names::{DirKind, kept_dir_name, log_dir_name, suffixed_dir_name};
-use crate::log_dirs::space::Volume;
 use ottla_base::clock::Now;
 use ottla_base::ids::{Uuid, uuid_to_text};
 use ottla_base::rng::Rng;
-use ottla_disk::{OpenMode, Space, Storage};
+use ottla_disk::{OpenMode, Storage};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::notes::deletions::{Deletion, Fate};
 use ottla_metadata::requests::undelete::{KeptLogReport, OpenTransaction};
@@ -39,6 +53,16 @@ pub struct KeptLog {
     pub directory: usize,
     /// The log's own directory.
     pub path: PathBuf,
+}
+
+/// What a kept log is opened with.
+#[derive(Debug)]
+pub struct Opening<'a> {
+    pub storage: &'a Arc<dyn Storage>,
+    pub config: LogConfig,
+    /// It supplies the settings that are not offsets.
+    pub params: OpenParams,
+    pub now: Now,
 }
 
 /// Why a broker still needs a kept log.
@@ -209,7 +233,11 @@ impl KeptLog {
     /// Reads the log's state. If that is missing or corrupt, all segments are recovered: the usual cause is a power cut
     /// before [`Self::seal`], so any of them may be unsynced.
     pub fn closed(&self, storage: &dyn Storage) -> Result<Closed, StorageError> {
-        let path = self.path.join(CLOSED);
+        self.read_closed(storage, CLOSED)
+    }
+
+    fn read_closed(&self, storage: &dyn Storage, name: &str) -> Result<Closed, StorageError> {
+        let path = self.path.join(name);
         let bytes = match storage.read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
             read => read.map_err(|error| StorageError::new(path, error))?,
@@ -232,9 +260,10 @@ impl KeptLog {
         }
     }
 
-    /// Whether the log still has a segment. An operator may have removed its files.
+    /// Whether the log still has a segment. It may have yielded them, or an operator may have removed its files.
     pub fn exists(&self, storage: &dyn Storage) -> bool {
-        storage.exists(&self.path) && !has_no_segment(storage, &self.path, 0)
+        let is_half_rebuilt = self.has_yielded(storage) && !storage.exists(&self.path.join(CLOSED));
+        storage.exists(&self.path) && !has_no_segment(storage, &self.path, 0) && !is_half_rebuilt
     }
 
     /// Returns the size of the segments in bytes.
@@ -243,59 +272,73 @@ impl KeptLog {
         files.iter().filter(|file| file.name.ends_with(".log")).map(|file| file.len).sum()
     }
 
-    /// Whether the log has records although its partition was restored as empty, into the topic `topic_id`. It must
-    /// not be adopted then, because nobody would end its open transactions.
-    pub fn is_given_up(&self, storage: &dyn Storage, image: &MetadataImage, topic_id: Uuid) -> bool {
-        image.inheritance(topic_id, self.index).is_none() && self.size(storage) > 0
-    }
-
-    /// Opens the log, recovers it if necessary, closes it again, and describes it as one of the deleted topic
-    /// `topic_id`. `params` supplies the settings that are not offsets. Precondition: it [exists](Self::exists).
-    pub fn report(
-        &self,
-        topic_id: Uuid,
-        storage: &Arc<dyn Storage>,
-        config: LogConfig,
-        params: OpenParams,
-        now: Now,
-    ) -> Result<KeptLogReport, LogError> {
-        let closed = self.closed(&**storage)?;
+    /// Opens the log, and recovers it if necessary. Precondition: it [exists](Self::exists).
+    fn open(&self, opening: &Opening<'_>, closed: Closed) -> Result<Log, LogError> {
         let params = OpenParams {
             clean_shutdown: closed.is_synced,
             recovery_point: closed.recovery_point,
             log_start_offset: closed.log_start_offset,
             high_watermark: closed.high_watermark,
             cleaned_offset: closed.cleaned_offset,
-            ..params
+            ..opening.params.clone()
         };
-        let mut log = Log::open(Arc::clone(storage), &self.path, config, params, now)?;
+        let mut log = Log::open(Arc::clone(opening.storage), &self.path, opening.config.clone(), params, opening.now)?;
         log.set_high_watermark(closed.high_watermark);
+        Ok(log)
+    }
+
+    /// Closes a log that [`Self::open`] has opened with `closed`.
+    fn close_again(&self, opening: &Opening<'_>, mut log: Log, closed: Closed) -> Result<(), StorageError> {
+        if closed.is_synced {
+            log.close_clean(opening.now)
+        } else {
+            self.close(&**opening.storage, &mut log, OldState::MaybeSynced, opening.now)
+        }
+    }
+
+    fn write_closed(&self, storage: &dyn Storage, name: &str, closed: Closed) -> Result<(), StorageError> {
+        let path = self.path.join(name);
+        storage.write_atomically(&path, closed.text(self.topic_id).as_bytes()).map_err(|it| StorageError::new(path, it))
+    }
+
+    /// Opens the log, closes it again, and describes it as one of the deleted topic `topic_id`.
+    /// Precondition: the log [exists](Self::exists), and is
+    /// [trimmed](Self::trim).
+    pub fn report(
+        &self,
+        topic_id: Uuid,
+        opening: &Opening<'_>,
+        outlook: &Outlook<'_>,
+    ) -> Result<KeptLogReport, LogError> {
+        let closed = self.closed(&**opening.storage)?;
+        let log = self.open(opening, closed)?;
         let open_transactions = log.producers().filter_map(|entry| {
             let (producer_id, producer_epoch) = (entry.producer_id, entry.producer_epoch);
             Some(OpenTransaction { producer_id, producer_epoch, first_offset: entry.current_txn_first_offset? })
         });
         // A predecessor's log was never in service for this topic.
         let end_offset = closed.end_offset.filter(|_| self.topic_id == topic_id);
+        let is_intact = end_offset.is_some_and(|end| end <= log.log_end_offset()) && log.lost().is_empty();
+        let (expired, expiring) = outlook.of(&log, opening.now)?;
         let report = KeptLogReport {
-            is_intact: end_offset.is_some_and(|end| end <= log.log_end_offset()) && log.lost().is_empty(),
+            is_intact,
             lost: log.lost().count(),
             high_watermark: closed.high_watermark,
             end: log.reported_end(),
             open_transactions: open_transactions.collect(),
             deleted_prefix: log.deleted_prefix().map(|prefix| (prefix.end_offset, prefix.leader_epoch)),
-            expired: log.expired(now)?,
+            expired,
+            expiring,
+            is_from_store: !is_intact && self.has_yielded(&**opening.storage),
         };
-        if closed.is_synced {
-            log.close_clean(now)?;
-        } else {
-            self.close(&**storage, &mut log, OldState::MaybeSynced, now)?;
-        }
+        self.close_again(opening, log, closed)?;
         Ok(report)
     }
 
     /// Makes this the log of a partition of the restored topic. Precondition: the checkpoints have the offsets of
     /// [`Self::closed`] under the new name.
     pub fn adopt(&self, storage: &dyn Storage, topic: &str, topic_id: Uuid) -> Result<(), StorageError> {
+        self.forget_yielding(storage)?;
         write_topic_id(storage, &self.path, topic_id)?;
         let live = self.path.with_file_name(log_dir_name(topic, self.index));
         storage.rename(&self.path, &live).map_err(|error| StorageError::new(&self.path, error))?;
@@ -344,181 +387,5 @@ pub fn expiry_of(image: &MetadataImage, (topic_id, index): (Uuid, i32), broker: 
         Fate::Kept(deletion) => Some(deletion.expires_ms),
         Fate::Restored(topic) => topic.partition(index)?.replicas.contains(&broker).then_some(i64::MAX),
         Fate::Erased | Fate::Unknown => None,
-    }
-}
-
-/// Returns how many bytes the kept logs on a volume have to give up. They leave `free_percent` of it free, and twice
-/// its margin.
-pub fn bytes_to_yield(space: Space, margin_bytes: Option<u64>, free_percent: u8) -> u64 {
-    let share = (space.total_bytes / 100).saturating_mul(free_percent.into());
-    share.max(Volume::of(space, margin_bytes).margin_bytes.saturating_mul(2)).saturating_sub(space.usable_bytes)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::log::{AppendBatch, AppendOrigin, AppendRequest, TxnCheck};
-    use crate::log_dirs::names::kept_topic_id;
-    use ottla_disk::SimStorage;
-    use ottla_record::batch::BatchBuilder;
-
-    const OLD: Uuid = Uuid::from_u128(0x0123_4567_89ab_cdef_0123_4567_89ab_cdef);
-    const NEW: Uuid = Uuid::from_u128(0xfedc_ba98_7654_3210_fedc_ba98_7654_3210);
-    const NOW: Now = Now { mono_ms: 0, wall_ms: 1_700_000_000_000, ahead_ms: 0 };
-    const RECORDS: i64 = 20;
-
-    /// With the first of these, a log has several segments. With the second, it has one.
-    const SEGMENT_BYTES: [u32; 2] = [2_000, 1 << 20];
-
-    /// Returns a log with unsynced records that has just been kept.
-    fn kept(disk: &SimStorage, segment_bytes: u32) -> (KeptLog, Log) {
-        disk.create_dir_all(Path::new("/d")).unwrap();
-        disk.sync_dir(Path::new("/")).unwrap();
-        let params = OpenParams { topic_id: Some(OLD), ..OpenParams::default() };
-        let config = LogConfig { segment_bytes, ..LogConfig::default() };
-        let mut log = Log::open(Arc::new(disk.clone()), Path::new("/d/t-0"), config, params, NOW).unwrap();
-        for _ in 0..RECORDS {
-            let bytes = BatchBuilder::new(0).append_kv(NOW.wall_ms, None, Some(&[7; 500][..])).build().unwrap();
-            let batches = &[AppendBatch::new(&bytes).unwrap()];
-            let request = AppendRequest { batches, origin: AppendOrigin::Client, txn: TxnCheck::None };
-            assert!(log.append_group(&[request], 0, NOW)[0].is_ok());
-        }
-        log.set_high_watermark(RECORDS);
-        let closed = Closed::of_open(&log, 0, 0);
-        let kept = KeptLog::of_open(disk, &mut log, ("t", 0), OLD, 0, closed).unwrap();
-        disk.sync_dir(Path::new("/d")).unwrap();
-        (kept, log)
-    }
-
-    fn report(disk: &SimStorage, kept: &KeptLog) -> Option<KeptLogReport> {
-        let storage: Arc<dyn Storage> = Arc::new(disk.clone());
-        kept.exists(disk).then(|| kept.report(OLD, &storage, LogConfig::default(), OpenParams::default(), NOW).unwrap())
-    }
-
-    #[test]
-    fn a_log_that_a_power_cut_has_shortened_is_never_intact() {
-        let mut shortened = 0;
-        for seed in 0..100 {
-            let disk = SimStorage::new();
-            let (kept, log) = kept(&disk, SEGMENT_BYTES[seed as usize % 2]);
-            drop(log);
-            disk.crash(&mut Rng::from_seed(seed));
-            // The first report seals the log, which must not make it look complete.
-            for _ in 0..2 {
-                let report = report(&disk, &kept).unwrap_or_default();
-                assert!(!report.is_intact || report.end.offset == RECORDS, "seed {seed}: {report:?}");
-                assert_eq!(report.lost, 0, "seed {seed}: unsynced segments are truncated, and raise no alarm");
-                shortened += usize::from(report.end.offset < RECORDS);
-            }
-        }
-        assert!(shortened > 0);
-    }
-
-    #[test]
-    fn a_sealed_log_survives_a_power_cut_at_each_step_of_its_adoption() {
-        for (step, segment_bytes) in (0..20).flat_map(|step| SEGMENT_BYTES.map(|bytes| (step, bytes))) {
-            let disk = SimStorage::new();
-            let (kept, mut log) = kept(&disk, segment_bytes);
-            kept.seal(&disk, &mut log, NOW).unwrap();
-            drop(log);
-            let known = kept.closed(&disk).unwrap().known(0);
-            disk.fail_at(disk.ops() + step, ErrorKind::Other);
-            let _ = kept.adopt(&disk, "u", NEW);
-            disk.calm();
-            disk.crash(&mut Rng::from_seed(step));
-            if let Some(report) = report(&disk, &kept) {
-                assert!(report.is_intact, "step {step}");
-                kept.adopt(&disk, "u", NEW).unwrap();
-            }
-            let (config, params) = (LogConfig::default(), OpenParams::default());
-            let log = known.open(Arc::new(disk.clone()), Path::new("/d/u-0"), NEW, config, params, NOW).unwrap();
-            assert_eq!((log.log_end_offset(), log.high_watermark()), (RECORDS, RECORDS), "step {step}");
-        }
-    }
-
-    #[test]
-    fn a_sealed_log_stays_intact_through_power_cuts_and_reports() {
-        for seed in 0..100 {
-            let disk = SimStorage::new();
-            let (kept, mut log) = kept(&disk, SEGMENT_BYTES[seed as usize % 2]);
-            let end = log.reported_end();
-            kept.seal(&disk, &mut log, NOW).unwrap();
-            drop(log);
-            let mut rng = Rng::from_seed(seed);
-            for _ in 0..3 {
-                disk.crash(&mut rng);
-                let report = report(&disk, &kept).unwrap();
-                assert!(report.is_intact && report.end == end, "seed {seed}: {report:?}");
-            }
-        }
-    }
-
-    #[test]
-    fn a_power_cut_at_each_step_of_sealing_leaves_no_short_log_intact() {
-        for segment_bytes in SEGMENT_BYTES {
-            for step in 0..10_000 {
-                let disk = SimStorage::new();
-                let (kept, mut log) = kept(&disk, segment_bytes);
-                disk.stop_at(disk.ops() + step);
-                let is_sealed = kept.seal(&disk, &mut log, NOW).is_ok();
-                drop(log);
-                disk.crash(&mut Rng::from_seed(step));
-                disk.calm();
-                let report = report(&disk, &kept).unwrap_or_default();
-                assert!(!report.is_intact || report.end.offset == RECORDS, "step {step}: {report:?}");
-                if is_sealed {
-                    assert!(report.is_intact, "step {step}: {report:?}");
-                    break;
-                }
-            }
-        }
-    }
-
-    #[test]
-    fn a_report_keeps_the_bytes_and_the_offset_of_a_corrupt_last_batch() {
-        let disk = SimStorage::new();
-        let (kept, mut log) = kept(&disk, SEGMENT_BYTES[1]);
-        kept.seal(&disk, &mut log, NOW).unwrap();
-        drop(log);
-        let size = kept.size(&disk);
-        disk.flip_bit(&kept.path.join("00000000000000000000.log"), size - 10, 0).unwrap();
-        assert_eq!((report(&disk, &kept).unwrap().end.offset, kept.size(&disk)), (RECORDS, size));
-    }
-
-    #[test]
-    fn a_log_is_adopted_although_a_power_cut_has_emptied_its_topic_id() {
-        let disk = SimStorage::new();
-        let (kept, mut log) = kept(&disk, SEGMENT_BYTES[1]);
-        kept.seal(&disk, &mut log, NOW).unwrap();
-        drop(log);
-        disk.write_atomically(&kept.path.join("partition.metadata"), b"").unwrap();
-        assert!(report(&disk, &kept).unwrap().is_intact);
-        let known = kept.closed(&disk).unwrap().known(0);
-        kept.adopt(&disk, "u", NEW).unwrap();
-        let (config, params) = (LogConfig::default(), OpenParams::default());
-        let log = known.open(Arc::new(disk), Path::new("/d/u-0"), NEW, config, params, NOW).unwrap();
-        assert_eq!(log.log_end_offset(), RECORDS);
-    }
-
-    #[test]
-    fn only_a_kept_logs_name_has_its_topic_id() {
-        let disk = SimStorage::new();
-        let (kept, _) = kept(&disk, SEGMENT_BYTES[0]);
-        assert_eq!(kept_topic_id(&kept.path), Some(OLD));
-        assert_eq!(kept_topic_id(&kept.give_up(&disk, &mut Rng::from_seed(1)).unwrap()), None);
-    }
-
-    #[test]
-    fn a_state_that_is_corrupt_or_of_another_topic_is_ignored() {
-        let closed = Closed { log_start_offset: 5, end_offset: Some(9), is_synced: true, ..Closed::default() };
-        let text = closed.text(OLD);
-        assert_eq!(Closed::parse(&text, OLD), Some(closed));
-        assert_eq!([Closed::parse(&text, NEW), Closed::parse(&text.replace(" 5 ", " 6 "), OLD)], [None; 2]);
-    }
-
-    #[test]
-    fn kept_logs_leave_their_share_of_the_volume_and_twice_its_margin_free() {
-        let over = |usable_bytes, percent| bytes_to_yield(Space { total_bytes: 1000, usable_bytes }, Some(10), percent);
-        assert_eq!([over(150, 15), over(100, 15), over(20, 0), over(5, 0)], [0, 50, 0, 15]);
     }
 }

@@ -21,7 +21,17 @@ pub(super) struct Deleted {
     pub partitions: BTreeMap<Key, Committed>,
     /// The partition from which each restored one comes.
     sources: BTreeMap<Key, Key>,
+    /// How each restored partition began.
+    restores: BTreeMap<Key, Restore>,
     erased: BTreeSet<Uuid>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Restore {
+    end_offset: i64,
+    /// Records with a lower leader epoch were written before the restore.
+    first_epoch: i32,
+    is_unclean: bool,
 }
 
 impl Truth {
@@ -42,6 +52,13 @@ impl Truth {
     /// Returns a partition, and then those from which it was restored.
     pub(crate) fn lineage(&self, key: Key) -> impl Iterator<Item = Key> + use<'_> {
         std::iter::successors(Some(key), |key| self.deleted.sources.get(key).copied())
+    }
+
+    /// Returns the offset above which a group's position in the partition `from` must not return in the partition `to`.
+    pub(crate) fn position_max(&self, from: Key, to: Key) -> i64 {
+        let restores =
+            self.lineage(to).take_while(|key| *key != from).filter_map(|key| self.deleted.restores.get(&key));
+        restores.filter(|it| it.is_unclean).map(|it| it.end_offset).min().unwrap_or(i64::MAX)
     }
 
     /// Adds the records that a deleted partition's leader has committed after the restore to the restored partition.
@@ -83,6 +100,27 @@ impl World {
         }
         self.inherit_transactions(&committed.topic, i64::MAX);
         self.truth.deleted.partitions.insert(key, committed);
+    }
+
+    /// Checks that a leader has no record that a restore has given up, and no transaction that nobody will end.
+    pub(crate) fn check_nothing_revived(&mut self, id: i32, key: Key) -> Run {
+        let Some(replica) = self.machines[id as usize - 1].replica(key).filter(|it| it.partition.is_leader()) else {
+            return Ok(());
+        };
+        let log = replica.partition.log();
+        for restore in self.truth.lineage(key).filter_map(|key| self.truth.deleted.restores.get(&key)) {
+            let is_old = |offset: i64| {
+                let offset = offset.max(log.log_start_offset());
+                let epoch = log.epochs().epoch_for_offset(offset).filter(|_| offset < log.log_end_offset());
+                epoch.is_some_and(|epoch| epoch < restore.first_epoch)
+            };
+            let is_longer = is_old(restore.end_offset);
+            let open = log.producers().filter_map(|it| it.current_txn_first_offset).find(|first| is_old(*first));
+            self.undelete.has_revived |= is_longer || open.is_some();
+            ensure!(!is_longer, "{id} leads {} with records that {restore:?} has given up", replica.name.0);
+            ensure!(open.is_none(), "{id} leads {} with an inherited transaction open at {open:?}", replica.name.0);
+        }
+        Ok(())
     }
 
     /// Checks that topics are erased only for a reason, and permanently.
@@ -130,7 +168,9 @@ impl World {
             self.saw("topic restored without a broker");
         }
         self.health.has_disk_fault |= may_lose;
-        self.inherit_transactions(topic, image.inheritance(key.0, key.1).map_or(0, |it| it.end_offset));
+        let end_offset = image.inheritance(key.0, key.1).map_or(0, |it| it.end.offset);
+        self.inherit_transactions(topic, end_offset);
+        self.truth.deleted.restores.insert(key, Restore { end_offset, first_epoch: state.leader_epoch, is_unclean });
         self.truth.deleted.sources.insert(key, source);
         let old = &self.truth.deleted.partitions[&source];
         Committed {

@@ -13,13 +13,15 @@ use ottla_disk::Storage;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::changes::LocalPartition;
 use ottla_metadata::notes::deletions::DeletionState;
+use ottla_metadata::notes::inheritance::InheritedEnd;
 use ottla_metadata::requests::undelete::KeptLogs;
 use ottla_storage::log::topic_id::read_topic_id;
 use ottla_storage::log::{Log, OpenParams};
 use ottla_storage::log_dirs::names::DirKind;
-use ottla_storage::log_manager::kept::{Closed, KeptLog, Purpose, expiry_of, lineage};
+use ottla_storage::log_manager::kept::{Closed, KeptLog, Opening, Outlook, Purpose, Trimmed, expiry_of, lineage};
 use ottla_storage::log_manager::removed::RemovedLogs;
 use ottla_storage::log_manager::{Checkpoint, KnownLog};
+use ottla_storage::remote_log::RemoteSegments;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -165,6 +167,33 @@ impl World {
         Ok(Some(log))
     }
 
+    /// As [`Self::kept_log_of`], without the records that a restore has given up. The partition has `replicas` brokers.
+    fn trimmed_log_of(
+        &mut self,
+        id: i32,
+        key: Key,
+        (topic, replicas): (&str, usize),
+        image: &MetadataImage,
+    ) -> Run<Option<KeptLog>> {
+        let Some(log) = self.kept_log_of(id, key, image)? else { return Ok(None) };
+        let inherited = image.inherited_end(log.topic_id, key.0, key.1);
+        let is_spared = |end: &InheritedEnd| self.bug == Some(Bug::GivenUpLogAdopted) && end.offset > 0;
+        let Some(inherited) = inherited.filter(|end| !is_spared(end)) else { return Ok(Some(log)) };
+        self.maybe_crash_soon(id, 8);
+        let storage: Arc<dyn Storage> = Arc::new(self.machine(id).disk.clone());
+        let trimmed = log.trim(inherited, &self.opening(id, &storage, topic, replicas))?;
+        if let Trimmed::From(offset) = trimmed {
+            self.note(id, || format!("truncates {} to {offset}", log.path.display()));
+            self.saw("given-up records removed");
+        }
+        Ok((trimmed != Trimmed::Unusable).then_some(log))
+    }
+
+    fn opening<'a>(&mut self, id: i32, storage: &'a Arc<dyn Storage>, topic: &str, replicas: usize) -> Opening<'a> {
+        let params = OpenParams { is_replicated: replicas > 1, ..OpenParams::default() };
+        Opening { storage, config: self.log_config(topic), params, now: self.clock(id) }
+    }
+
     /// Responds with the report of this broker's log of a deleted topic (`handlers::kept_logs`).
     pub(crate) fn report_kept(&mut self, id: i32, token: u64, topic_id: Uuid) -> Run {
         let process = self.process(id)?;
@@ -174,11 +203,14 @@ impl World {
             // The request times out while the broker waits for the metadata.
             return Ok(());
         };
-        if let Some(log) = self.kept_log_of(id, (topic_id, 0), &image)? {
+        let replicas = partitions[0].replicas.len();
+        if let Some(log) = self.trimmed_log_of(id, (topic_id, 0), (&deletion.name, replicas), &image)? {
             self.maybe_crash_soon(id, 25);
             let storage: Arc<dyn Storage> = Arc::new(self.machine(id).disk.clone());
-            let params = OpenParams { is_replicated: partitions[0].replicas.len() > 1, ..OpenParams::default() };
-            let mut report = log.report(topic_id, &storage, self.log_config(&deletion.name), params, self.clock(id))?;
+            let opening = self.opening(id, &storage, &deletion.name, replicas);
+            let outlook =
+                Outlook { config: &opening.config, given: &[], remote: &RemoteSegments::default(), ahead_ms: 0 };
+            let mut report = log.report(topic_id, &opening, &outlook)?;
             if !report.is_intact {
                 self.saw("log reported as not intact");
             }
@@ -209,7 +241,7 @@ impl World {
             (Some(Bug::NamesakeAdopted), Some(old)) if image.deletion_before(key.0).is_none() => {
                 self.kept_log_of(id, old, image)?
             }
-            _ => self.kept_log_of(id, key, image)?.filter(|log| !log.is_given_up(&disk, image, key.0)),
+            _ => self.trimmed_log_of(id, key, (&name.0, change.partition.replicas.len()), image)?,
         };
         let Some(log) = log else { return Ok(()) };
         let old = (log.topic_id, log.index);
@@ -245,7 +277,10 @@ impl World {
     pub(crate) fn take_inheritance(&mut self, id: i32, key: Key, image: &MetadataImage) -> Run {
         let Some(mut inheritance) = image.inheritance(key.0, key.1) else { return Ok(()) };
         match self.bug {
-            Some(Bug::InheritedTransactionsOpen) => inheritance.endings.clear(),
+            Some(Bug::InheritedTransactionsOpen) => {
+                inheritance.endings.clear();
+                inheritance.end.leader_epoch = None;
+            }
             Some(Bug::InheritedTransactionsCommitted) => {
                 inheritance.endings.values_mut().for_each(|outcome| outcome.is_commit = true);
             }

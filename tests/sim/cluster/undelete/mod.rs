@@ -1,13 +1,15 @@
 //! Topics are deleted and undeleted under load and faults. These runs have seeds of their own.
 //!
-//! In reading order: this file (the administrator), [`logs`] (what brokers do with kept logs), and `truth::deleted` (the
-//! model of deleted topics).
+//! In reading order: this file (the administrator), [`logs`] (what brokers do with kept logs), [`stale`] (the schedule
+//! of two seeds in eight), and `truth::deleted` (the model of deleted topics).
 //!
 //! Odd seeds have transactions, and undelete every topic completely. Even seeds have a group. They also purge topics,
 //! let them expire or yield, reuse their names, and accept partial undeletes.
 //!
 //! Invariants, besides those of every cluster and of transactions
 //! - A restored partition continues the committed records of the deleted one, so the usual checks apply to all of them.
+//! - No leader has a record that a restore has given up, or an open transaction from before the restore.
+//! - A group's offset is lowered to the end of a partition that may have lost records in its restore.
 //! - A log that is reported as intact ends no earlier than it did when it left service.
 //! - An adopted log starts no earlier than it did when it was sealed.
 //! - A topic is erased only by a purge or at its expiry. It never returns, and no other topic has its records.
@@ -15,8 +17,10 @@
 //! - When the faults stop, every deleted topic is restored or erased, and no kept log stays on a disk.
 
 mod logs;
+mod stale;
 
 pub(super) use logs::Kept;
+pub(super) use stale::Step;
 
 use super::bugs::Bug;
 use super::machine::LOG_DIR;
@@ -46,6 +50,7 @@ pub(super) const EVERYTHING: &[&str] = &[
     "deleted topic expired",
     "deleted topic purged",
     "deletion asked for",
+    "given-up records removed",
     "inherited transaction ended",
     "kept log adopted",
     "kept log removed",
@@ -54,11 +59,13 @@ pub(super) const EVERYTHING: &[&str] = &[
     "log kept at startup",
     "log reported as not intact",
     "name of a kept topic reused",
+    "offset lowered",
     "outcome stored",
     "purge asked for",
     "restored topic deleted again",
     "stopped while adopting",
     "topic restored",
+    "topic restored from a stale replica",
     "topic restored partially",
     "topic restored without a broker",
     "transactions checked after an undelete",
@@ -72,6 +79,9 @@ pub(super) const EVERYTHING: &[&str] = &[
 pub(super) struct Undelete {
     /// `deleted.topic.retention.ms`. It is 0 in the other workloads.
     pub retention_ms: i64,
+    pub step: Step,
+    /// Whether a check has failed that no lost record excuses.
+    pub has_revived: bool,
     /// The request whose reports are being collected, and the number of brokers that have yet to respond.
     collecting: Option<(UndeleteTopic, usize)>,
     /// The topics for which a partial undelete has been sent.
@@ -93,7 +103,8 @@ impl Undelete {
             Load::Undelete => LONG_RETENTION_MS,
             _ => 0,
         };
-        Undelete { retention_ms, ..Undelete::default() }
+        let step = if load == Load::Undelete && matches!(seed % 8, 4 | 5) { Step::Begin } else { Step::Done };
+        Undelete { retention_ms, step, ..Undelete::default() }
     }
 }
 
@@ -102,7 +113,8 @@ impl World {
     /// partial undelete has aborted them.
     pub(super) fn run_undelete(&mut self) -> Run {
         let result = self.undelete_and_heal();
-        if self.has_transactions && (self.truth.has_lost() || !self.undelete.partial.is_empty()) {
+        let has_lost = self.truth.has_lost() || !self.undelete.partial.is_empty();
+        if self.has_transactions && has_lost && !self.undelete.has_revived {
             self.saw("records lost uncleanly");
             return Ok(());
         }
@@ -116,7 +128,9 @@ impl World {
         if self.has_transactions {
             self.begin_transactions()?;
         }
-        self.run_for(CHAOS_MS, 1)?;
+        let chaos_ms = if self.undelete.step == Step::Done { CHAOS_MS } else { CHAOS_MS / 3 };
+        self.run_stale_schedule()?;
+        self.run_for(chaos_ms, 1)?;
         self.end_faults();
         self.await_recovery(HEALING_MS)?;
         self.truth.check_lineages()?;
@@ -139,6 +153,10 @@ impl World {
 
     /// Takes the administrator's next step. Returns whether missing topics are to be created.
     pub(super) fn administer_deletions(&mut self) -> bool {
+        if self.undelete.step != Step::Done {
+            self.advance_stale_schedule();
+            return false;
+        }
         let kept = Vec::from_iter(self.truth.image().kept_topics().cloned());
         if !self.is_calm && kept.len() < 2 && self.rng.one_in(4) {
             self.delete_any_topic();
@@ -167,9 +185,13 @@ impl World {
         false
     }
 
+    fn names_of_clients(&self) -> [&'static str; 3] {
+        if self.has_transactions { OF_CLIENTS } else { TOPICS.map(|topic| topic.name) }
+    }
+
     /// Deletes a topic, possibly while a broker is down.
     fn delete_any_topic(&mut self) {
-        let names = if self.has_transactions { OF_CLIENTS } else { TOPICS.map(|topic| topic.name) };
+        let names = self.names_of_clients();
         let name = names[self.rng.below(names.len() as u64) as usize];
         self.maybe_crash_any();
         self.delete(name);
@@ -183,7 +205,8 @@ impl World {
     }
 
     fn delete(&mut self, name: &str) {
-        let request = DeleteTopics { deleted_by: None, topics: vec![(Some(name.into()), Uuid::nil())] };
+        let request =
+            DeleteTopics { deleted_by: None, readable: Vec::new(), topics: vec![(Some(name.into()), Uuid::nil())] };
         self.administrate("deletion asked for", Request::DeleteTopics(request));
     }
 
@@ -199,14 +222,8 @@ impl World {
             return;
         }
         self.maybe_crash_any();
-        let request = UndeleteTopic {
-            id: deletion.id,
-            name: deletion.name.clone(),
-            allows_partial,
-            configs: Vec::new(),
-            brokers: BTreeMap::new(),
-            without_remote_segments: Vec::new(),
-        };
+        let request =
+            UndeleteTopic { id: deletion.id, name: deletion.name.clone(), allows_partial, ..Default::default() };
         self.undelete.collecting = Some((request, brokers.len()));
         for id in brokers {
             self.call(CLIENTS, id, Call::KeptLogs(deletion.id), Purpose::KeptLogs(id), REPORT_TIMEOUT_MS);

@@ -26,10 +26,13 @@ pub(super) async fn list(node: &Arc<Node>, user: &User, body: Value) -> HttpResu
     Ok(json!({ "total": all.len(), "topics": topics, "low_on_space": low_on_space }))
 }
 
-fn row(Listed { deletion, partitions, bytes, partitions_without_log, .. }: &Listed) -> Value {
+fn row(listed: &Listed) -> Value {
+    let Listed { deletion, partitions, bytes, partitions_without_log, partitions_gone, .. } = listed;
     json!({
-        "name": deletion.name, "id": uuid_to_text(deletion.id), "partitions": partitions, "size": bytes,
-        "without_log": partitions_without_log, "deleted_ms": deletion.deleted_ms, "expires_ms": deletion.expires_ms,
-        "deleted_by": deletion.deleted_by,
+        "name": deletion.name, "id": uuid_to_text(deletion.id), "partitions": partitions,
+        "size": (!listed.is_size_hidden).then_some(bytes), "without_log": partitions_without_log, "gone": partitions_gone,
+        "is_tiered": listed.is_tiered, "may_undelete": listed.may_undelete, "deleted_ms": deletion.deleted_ms,
+        "expires_ms": (!listed.is_gone()).then_some(deletion.expires_ms), "deleted_by": deletion.deleted_by,
+        "retention": listed.retention,
     })
 }

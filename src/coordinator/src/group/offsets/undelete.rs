@@ -4,6 +4,7 @@
 //!
 //! Invariants
 //! - An offset's new record precedes the tombstone of its old one, and the log may accept any prefix of a write.
+//! - An offset never returns beyond the end of a partition that has lost records, where it would skip new ones.
 //! - A kept offset is deleted because a note says so. Without a note it stays until its expiry.
 
 use super::{OffsetAndMetadata, OffsetMetadataManager, View};
@@ -93,8 +94,7 @@ impl OffsetMetadataManager<'_> {
             key.producer_id != NO_PRODUCER_ID || !matches!(self.image.fate(key.topic_id), Fate::Kept(_))
         };
         let mut all = Vec::from_iter(self.kept.all().filter(|(key, ..)| may_change(key)));
-        // A transaction's offset is newer than the committed one, and that of a later topic is newer than both.
-        all.sort_by_key(|(key, ..)| (self.image.deletion(key.topic_id).map(|it| it.deleted_ms), key.producer_id));
+        all.sort_by_key(|(key, ..)| self.age_order(key));
         let (mut records, mut tombstones) = (Vec::new(), Vec::new());
         let mut restored = BTreeMap::new();
         for (key, value, result) in all {
@@ -107,9 +107,10 @@ impl OffsetMetadataManager<'_> {
                 (Fate::Restored(topic), _) => {
                     let own = self.offsets.latest(&key.group, &topic.name, key.partition);
                     let own = own.filter(|own| [topic.id, ZERO_UUID].contains(&own.topic_id));
-                    let is_wanted = own.is_none_or(|own| is_transactional && own.offset < value.offset);
+                    let offset = OffsetAndMetadata::from_kept(value, topic.id, wall_ms);
+                    let offset = offset.at_most(self.image.position_max(key.topic_id, topic.id, key.partition));
+                    let is_wanted = own.is_none_or(|own| is_transactional && own.offset < offset.offset);
                     if is_wanted && !matches!(self.groups.latest(&key.group), Some(Group::Share(_))) {
-                        let offset = OffsetAndMetadata::from_kept(value, topic.id, wall_ms);
                         let record = offset_commit(&key.group, &topic.name, key.partition, &offset);
                         restored.insert((&key.group, topic.id, key.partition), record);
                     }
@@ -137,8 +138,42 @@ impl OffsetMetadataManager<'_> {
             let ordinary = self.offsets.at(group, &deletion.name, partition, view);
             let kept = || self.kept.get(group, deletion.id, partition, view);
             let kept = || kept().map(|value| OffsetAndMetadata::from_kept(value, topic_id, value.commit_timestamp));
-            ordinary.filter(|offset| offset.topic_id == deletion.id).cloned().or_else(kept)
+            let offset = ordinary.filter(|offset| offset.topic_id == deletion.id).cloned().or_else(kept)?;
+            Some(offset.at_most(self.image.position_max(deletion.id, topic_id, partition)))
         })
+    }
+
+    /// Returns the lowest position that a group would get in each partition of a kept topic. A group that has offsets in
+    /// only some partitions may not have read anything of the others.
+    pub(crate) fn lowest_kept_positions(&self, deletion: &Deletion, partitions: i32) -> BTreeMap<i32, i64> {
+        let is_of_topic = |id: Uuid| matches!(self.image.fate(id), Fate::Kept(it) if it.id == deletion.id);
+        let mut kept = Vec::from_iter(
+            self.kept
+                .all()
+                .filter(|(key, _, result)| *result == Some(TransactionResult::Commit) && is_of_topic(key.topic_id)),
+        );
+        kept.sort_by_key(|(key, ..)| self.age_order(key));
+        let kept = kept.into_iter().map(|(key, value, _)| ((&*key.group, key.partition), value.offset));
+        // These have not become kept offsets yet.
+        let ordinary =
+            self.offsets.of_topics(|name| name == deletion.name).filter_map(|(group, name, partition, id)| {
+                let offset = self.offsets.latest(group, name, partition)?;
+                let is_own = id == deletion.id || id == ZERO_UUID && offset.commit_timestamp_ms <= deletion.deleted_ms;
+                is_own.then_some(((&**group, partition), offset.offset))
+            });
+        let positions = BTreeMap::from_iter(kept.chain(ordinary));
+        let groups = BTreeSet::from_iter(positions.keys().map(|(group, _)| *group));
+        let lowest = |partition: i32| {
+            let mut offsets = groups.iter().map(|group| positions.get(&(*group, partition)));
+            offsets.try_fold(i64::MAX, |lowest, offset| Some(lowest.min(*offset?))).unwrap_or(0)
+        };
+        (0..partitions).filter(|_| !groups.is_empty()).map(|partition| (partition, lowest(partition))).collect()
+    }
+
+    /// Orders kept offsets by age. A transaction's offset is newer than the committed one, and that of a later topic is
+    /// newer than both.
+    fn age_order(&self, key: &KeptOffsetKey) -> (Option<i64>, i64) {
+        (self.image.deletion(key.topic_id).map(|it| it.deleted_ms), key.producer_id)
     }
 
     /// Whether a transaction that was open at the deletion may still change the offset of a restored topic.
@@ -157,6 +192,14 @@ impl OffsetAndMetadata {
             expire_timestamp_ms: None,
             topic_id,
             record_offset: -1,
+        }
+    }
+
+    /// Lowers the offset to `limit`. The leader epoch was that of a lost record, so it is dropped.
+    fn at_most(self, limit: Option<i64>) -> OffsetAndMetadata {
+        match limit {
+            Some(offset) if offset < self.offset => OffsetAndMetadata { offset, leader_epoch: -1, ..self },
+            _ => self,
         }
     }
 }

@@ -11,6 +11,8 @@ use crate::group::share::{Share, ShareGroup};
 use crate::group::streams::StreamsGroup;
 use crate::group::{ClassicGroup, ClassicGroupState, GroupState};
 use ottla_base::errors::{ApiError, KafkaError};
+use ottla_metadata::notes::deletions::Deletion;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl GroupCoordinator {
@@ -93,6 +95,11 @@ impl GroupCoordinator {
     /// sees the latest offsets and waits until they are committed.
     pub fn offset_fetch(&self, request: &OffsetFetchRequest) -> OffsetFetchResponse {
         self.offset_manager().fetch_offsets(request, View::Committed)
+    }
+
+    /// The lowest position that a group would get in each partition of a kept topic, if any group has one.
+    pub fn lowest_kept_positions(&self, deletion: &Deletion, partitions: i32) -> BTreeMap<i32, i64> {
+        self.offset_manager().lowest_kept_positions(deletion, partitions)
     }
 
     /// The partitions for which a share group has offsets; none for any other group.

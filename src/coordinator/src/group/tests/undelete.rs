@@ -10,6 +10,7 @@ use crate::runtime::{StateMachine, TransactionResult};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, ZERO_UUID};
 use ottla_metadata::notes::deletions::DeletionState::{self, Erased, Kept, Restored};
+use ottla_metadata::notes::inheritance::{Inheritance, InheritedEnd};
 use ottla_record::generated::group::OffsetCommitValue;
 use ottla_storage::log::Producer;
 use std::collections::BTreeMap;
@@ -195,5 +196,38 @@ fn an_offset_of_an_open_transaction_follows_its_result_before_or_after_the_undel
             }
             assert_eq!((fetch_stable(&mut f), live_records(&f)), (found(expected), 1));
         }
+    }
+}
+
+#[test]
+fn an_offset_is_lowered_only_to_the_end_of_a_partition_that_has_lost_records() {
+    for (end_offset, is_shortened, expected) in [(3, true, 3), (0, true, 0), (9, true, 7), (3, false, 7)] {
+        let mut f = with_offset(OLD);
+        announce(&mut f, Kept);
+        let end = InheritedEnd { offset: end_offset, leader_epoch: Some(0) };
+        let mut note = Inheritance { end, ..Inheritance::default() }.entries(0);
+        note.extend(is_shortened.then(|| Inheritance::shortened_entry(0, 6)));
+        note.push(kept_topics::deletion(Restored, f.now.wall_ms).entry());
+        let note = Vec::from_iter(note.into_iter().map(|entry| (OLD, entry)));
+        f.shard.state_mut().on_metadata(&kept_topics::image(&note, &[("u", NEW)]));
+        assert_eq!(fetch(&f, "u", NEW), found(expected));
+        f.send(GroupRequest::TopicsDeleted(Vec::new()));
+        f.advance(1);
+        let restored = f.shard.state().offsets().committed(G, "u", 0).unwrap();
+        assert_eq!((restored.offset, restored.leader_epoch), (expected, if expected < 7 { -1 } else { 5 }));
+    }
+}
+
+#[test]
+fn a_group_has_read_nothing_of_a_kept_partition_in_which_it_has_no_offset() {
+    for topic_id in [OLD, ZERO_UUID] {
+        let mut f = with_offset(topic_id);
+        let deletion = kept_topics::deletion(Kept, f.now.wall_ms);
+        let positions = |f: &Fixture| Vec::from_iter(f.shard.state().lowest_kept_positions(&deletion, 2));
+        learn(&mut f, Kept);
+        assert_eq!(positions(&f), [(0, 7), (1, 0)]);
+        announce(&mut f, Kept);
+        assert_eq!(positions(&f), [(0, 7), (1, 0)]);
+        assert_eq!(positions(&Fixture::new()), []);
     }
 }

@@ -5,7 +5,7 @@
 //!
 //! Invariants
 //! - A replica that was chosen for its kept log never leads with an empty one.
-//! - A partition that was restored as empty adopts no records, because nobody would end their open transactions.
+//! - No replica adopts a record that the restore has given up.
 
 use super::ReplicaManager;
 use ottla_metadata::changes::LocalPartition;
@@ -59,7 +59,7 @@ impl ReplicaManager {
         &self,
         change: &LocalPartition,
         image: &MetadataImage,
-    ) -> Result<Option<(KnownLog, Option<i64>)>, (usize, StorageError)> {
+    ) -> Result<Option<(KnownLog, Option<i64>)>, (usize, LogError)> {
         let (topic, index) = (&*change.topic, change.index);
         // The replica may have a newer log in an offline directory.
         let may_adopt = || self.offline_directory_of(change).is_none();
@@ -73,17 +73,21 @@ impl ReplicaManager {
             if read_topic_id(&*self.storage, &dir).is_none_or(|id| id == change.topic_id) {
                 return Ok(None);
             }
-            self.set_aside(topic, index, live).map_err(|error| (directory, error))?;
+            self.set_aside(topic, index, live).map_err(|error| (directory, error.into()))?;
         }
-        let is_given_up = entry.log.is_given_up(&*self.storage, image, change.topic_id);
         let mut state = entry.state.lock();
-        if state.is_gone || is_given_up {
+        if state.is_gone {
             return Ok(None);
         }
         self.seal(&entry.log, &mut state);
         // A removal may still be under way that has an image from before the restore.
         state.held_until_mono_ms = u64::MAX;
-        let closed = entry.log.closed(&*self.storage).map_err(|error| (directory, error))?;
+        let settings = self.settings_with(topic, image.topic_configs(topic));
+        let opening = self.opening(&entry.log, &settings, change.partition.replicas.len());
+        if !self.trim(&entry.log, change.topic_id, &opening, image).map_err(|error| (directory, error))? {
+            return Ok(None);
+        }
+        let closed = entry.log.closed(&*self.storage).map_err(|error| (directory, error.into()))?;
         // A recovery may truncate the log below the compacted offset.
         let cleaned_offset = Some(closed.cleaned_offset).filter(|offset| *offset > 0 && closed.is_synced);
         Ok(Some((closed.known(directory), cleaned_offset)))

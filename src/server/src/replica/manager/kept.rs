@@ -1,29 +1,30 @@
-//! Keeps the logs of deleted topics for `ottla undelete`: seals them, reports them, and removes them when the metadata
-//! says so or disk space runs low.
+//! Keeps the logs of deleted topics for `ottla undelete`: seals them, reports them, and rebuilds tiered ones.
+//! `kept_removal` removes them.
 //!
-//! Everything here blocks, and runs on the blocking pool unless `deletion` calls it.
-//!
-//! Invariant: a log that a restored topic is about to adopt is never removed.
+//! Everything here blocks, and runs on the blocking pool unless `deletion` or `adoption` calls it.
 
 use super::ReplicaManager;
 use crate::replica::kept_logs::{Entry, State};
 use crate::replica::log_config;
-use ottla_base::ids::{Uuid, uuid_to_text};
+use ottla_base::ids::Uuid;
 use ottla_config::keys;
-use ottla_config::layers::DELETED_FREE_DISK;
+use ottla_config::topic::TopicSettings;
 use ottla_metadata::image::{ConfigResource, MetadataImage};
 use ottla_metadata::notes::deletions::{Deletion, Fate};
 use ottla_metadata::requests::undelete::KeptLogReport;
-use ottla_storage::log::{OpenParams, StorageError};
-use ottla_storage::log_manager::kept::{Closed, KeptLog, Purpose, bytes_to_yield, expiry_of, lineage};
+use ottla_storage::log::{LogError, OpenParams};
+use ottla_storage::log_dirs::names::kept_dir_name;
+use ottla_storage::log_manager::kept::{Closed, KeptLog, Opening, Outlook, RemoteEnd, Trimmed, expiry_of, lineage};
+use ottla_storage::remote_log::RemoteSegments;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::watch;
 
 /// How long a reported log does not yield. It covers the wait for other brokers, and then for the controller.
 const HOLD_MS: u64 = 60_000;
+/// How far an undelete looks ahead for expiring records, if retention is checked even less often.
+const RETENTION_AHEAD_MS_MAX: i64 = 300_000;
 
 impl ReplicaManager {
     /// Returns the expiry of this broker's log of a partition of the deleted topic `id`, or `None` if it is not kept.
@@ -100,24 +101,69 @@ impl ReplicaManager {
         lineage(image, id).flat_map(|id| self.kept.of_partition(id, index)).find(is_usable)
     }
 
-    /// Returns the size of each kept log, by the id of its kept topic and its partition.
+    /// Returns the size of each kept log that has not yielded, by the id of its kept topic and its partition.
     pub(crate) fn kept_sizes(&self, image: &MetadataImage) -> BTreeMap<(Uuid, i32), u64> {
         let online = self.directories.indexes().filter(|directory| !self.directories.is_offline(*directory));
         let size = |entry: Arc<Entry>| match image.fate(entry.log.topic_id) {
-            Fate::Kept(deletion) if entry.log.exists(&*self.storage) => {
-                Some(((deletion.id, entry.log.index), entry.log.size(&*self.storage)))
+            Fate::Kept(deletion) if entry.log.exists(&*self.storage) && !entry.log.has_yielded(&*self.storage) => {
+                let inherited = image.inherited_end(entry.log.topic_id, deletion.id, entry.log.index);
+                let is_given_up = inherited.is_some_and(|end| end.offset == 0);
+                (!is_given_up).then(|| ((deletion.id, entry.log.index), entry.log.size(&*self.storage)))
             }
             _ => None,
         };
         online.flat_map(|directory| self.kept.in_directory(directory)).filter_map(size).collect()
     }
 
-    /// Opens the kept logs of a topic and describes them. They do not yield for [`HOLD_MS`] afterwards.
-    pub(crate) fn report_kept(&self, id: Uuid, image: &MetadataImage) -> BTreeMap<i32, KeptLogReport> {
+    /// Returns what a kept log is opened with, for a partition of `replicas` brokers.
+    pub(super) fn opening(&self, log: &KeptLog, settings: &TopicSettings, replicas: usize) -> Opening<'_> {
+        let params = OpenParams {
+            is_replicated: replicas > 1,
+            producer_id_expiration_ms: self.producer_id_expiration_ms.load(Ordering::Relaxed),
+            file_cache: self.directories.file_cache(log.directory),
+            ..OpenParams::default()
+        };
+        Opening { storage: &self.storage, config: log_config(settings), params, now: self.clock.now() }
+    }
+
+    /// Removes the records of a sealed log that do not belong to the topic `id`, because a restore has given them up.
+    /// Returns false if the log must not be used.
+    pub(super) fn trim(
+        &self,
+        log: &KeptLog,
+        id: Uuid,
+        opening: &Opening<'_>,
+        image: &MetadataImage,
+    ) -> Result<bool, LogError> {
+        let Some(inherited) = image.inherited_end(log.topic_id, id, log.index) else { return Ok(true) };
+        let trimmed = log.trim(inherited, opening)?;
+        if let Trimmed::From(offset) = trimmed {
+            tracing::info!(
+                "Truncated {} to offset {offset}, because its topic was undeleted from a log that ends there",
+                log.path.display()
+            );
+        }
+        Ok(trimmed != Trimmed::Unusable)
+    }
+
+    /// Opens the kept logs of a topic and describes them. They do not yield for [`HOLD_MS`] afterwards. `configs` are the
+    /// settings of the request, and `remote` returns a partition's remote segments.
+    pub(crate) fn report_kept(
+        &self,
+        id: Uuid,
+        configs: &[(String, String)],
+        remote: impl Fn(i32) -> RemoteSegments,
+        image: &MetadataImage,
+    ) -> BTreeMap<i32, KeptLogReport> {
         let (Some(deletion), Some(partitions)) = (image.deletion(id), image.deleted_partitions(id)) else {
             return BTreeMap::new();
         };
-        let config = log_config(&self.settings_with(&deletion.name, Some(&image.deleted_configs(id))));
+        let mut overrides = image.deleted_configs(id);
+        let former = self.settings_with(&deletion.name, Some(&overrides));
+        overrides.extend(configs.iter().cloned());
+        let config = log_config(&self.settings_with(&deletion.name, Some(&overrides)));
+        let given = Vec::from_iter(configs.iter().map(|(key, _)| key.as_str()));
+        let ahead_ms = self.config.logs.retention_check_interval_ms.min(RETENTION_AHEAD_MS_MAX);
         let mut reported = Vec::new();
         for (index, partition) in (0..).zip(&partitions) {
             let Some(entry) = self.kept_log_of(id, index, image) else { continue };
@@ -126,16 +172,13 @@ impl ReplicaManager {
                 continue;
             }
             self.seal(&entry.log, &mut state);
-            let params = OpenParams {
-                is_replicated: partition.replicas.len() > 1,
-                producer_id_expiration_ms: self.producer_id_expiration_ms.load(Ordering::Relaxed),
-                file_cache: self.directories.file_cache(entry.log.directory),
-                ..OpenParams::default()
-            };
-            let result = entry.log.report(id, &self.storage, config.clone(), params, self.clock.now());
+            let opening = self.opening(&entry.log, &former, partition.replicas.len());
+            let outlook = Outlook { config: &config, given: &given, remote: &remote(index), ahead_ms };
+            let report = |is_usable: bool| is_usable.then(|| entry.log.report(id, &opening, &outlook)).transpose();
+            let result = self.trim(&entry.log, id, &opening, image).and_then(report);
             drop(state);
             match result {
-                Ok(report) => reported.push((report, entry)),
+                Ok(report) => reported.extend(report.map(|report| (report, entry))),
                 Err(error) => tracing::warn!(
                     "Cannot open the kept log {}: {error}. It does not count for undeleting {}. Fix the cause, and run \
                      `ottla undelete` again.",
@@ -153,123 +196,38 @@ impl ReplicaManager {
         reported.into_iter().filter_map(hold).collect()
     }
 
-    /// Removes the kept logs of a directory that are no longer needed, and then the oldest topics while disk space is
-    /// low. `latest` returns the last image that this node has begun to apply. Returns false if a needless log is left.
-    pub fn remove_kept_logs(&self, directory: usize, latest: impl Fn() -> Arc<MetadataImage>) -> bool {
-        let _alone = self.kept.removing[directory].lock();
-        let entries = self.kept.in_directory(directory);
-        if !self.has_applied_first_image.load(Ordering::Relaxed) || self.directories.is_offline(directory) {
-            return false;
-        }
-        if entries.is_empty() {
-            return true;
-        }
-        // An older image would not know of the deletions of the newest entries.
-        let image = latest();
-        let mut needless = Vec::new();
-        let mut by_age = BTreeMap::<_, Vec<_>>::new();
-        for entry in entries {
-            let KeptLog { topic_id, index, .. } = entry.log;
-            match entry.log.purpose(&image, self.node_id, |id| self.get(id, index).is_some()) {
-                Purpose::Undelete(it) => by_age.entry((it.deleted_ms, it.id, Some(&it.name))).or_default().push(entry),
-                Purpose::Adoption => {}
-                Purpose::Unknown if !self.has_expired(&entry.log) => {
-                    by_age.entry((i64::MIN, topic_id, None)).or_default().push(entry)
-                }
-                Purpose::Unknown | Purpose::None => needless.push(entry),
-            }
-        }
-        let is_done = self.discard_kept(directory, &needless, |_, _| Some(0)).1;
-        let mut wanted_bytes = self.missing_bytes(directory);
-        for ((_, id, name), entries) in by_age {
-            if wanted_bytes == 0 {
-                break;
-            }
-            let yielded_bytes = |log: &KeptLog, state: &State| {
-                (state.held_until_mono_ms <= self.clock.now().mono_ms).then(|| log.size(&*self.storage))
-            };
-            let (sizes, _) = self.discard_kept(directory, &entries, yielded_bytes);
-            let bytes: u64 = sizes.iter().sum();
-            wanted_bytes = wanted_bytes.saturating_sub(bytes);
-            if !sizes.is_empty() {
-                tracing::warn!(
-                    "Removed {bytes} bytes of the deleted topic {}with id {} from {} before it expired, because disk \
-                     space is low. It can be undeleted only if other replicas have its records. No deleted topic is \
-                     kept on a volume with less than {} % free: free disk space, or lower {DELETED_FREE_DISK}.",
-                    name.map(|name| format!("{name} ")).unwrap_or_default(),
-                    uuid_to_text(id),
-                    self.directories.path(directory).display(),
-                    self.config.deleted_topics.free_disk_percent
-                );
-            }
-        }
-        is_done
+    /// Returns the partitions of a kept topic that this broker would get, and of which it has no log.
+    pub(crate) fn without_kept_log(&self, id: Uuid, image: &MetadataImage) -> Vec<i32> {
+        let partitions = (0..).zip(image.deleted_partitions(id).unwrap_or_default());
+        let own = partitions.filter(|(index, old)| old.next_replicas(image, *index).contains(&self.node_id));
+        own.map(|(index, _)| index).filter(|index| self.kept_log_of(id, *index, image).is_none()).collect()
     }
 
-    fn has_expired(&self, log: &KeptLog) -> bool {
-        log.closed(&*self.storage).is_ok_and(|closed| closed.expires_ms <= self.clock.now().wall_ms)
-    }
-
-    /// Whether a log directory has too little free space to keep deleted topics.
-    pub(crate) fn is_too_full_to_keep(&self) -> bool {
-        self.directories.indexes().any(|it| !self.directories.is_offline(it) && self.missing_bytes(it) > 0)
-    }
-
-    /// Returns how much disk space the kept logs of a directory have to free.
-    fn missing_bytes(&self, directory: usize) -> u64 {
-        let space = self.storage.space(self.directories.path(directory)).ok().filter(|space| space.total_bytes > 0);
-        let (margin_bytes, percent) = (self.config.logs.margin_bytes, self.config.deleted_topics.free_disk_percent);
-        // A disk quota shows only in failed writes.
-        let is_full = self.directories.space(directory).is_full();
-        space.map_or(0, |space| bytes_to_yield(space, margin_bytes, percent)).max(is_full.into())
-    }
-
-    /// The one place that removes kept logs. `select` returns the bytes to count for a log, or `None` if it must stay.
-    /// Returns the bytes of the removed ones, and whether nothing has failed.
-    fn discard_kept(
+    /// Gives a partition of a kept, tiered topic a log that continues after its remote segments.
+    pub(crate) fn rebuild_kept(
         &self,
-        directory: usize,
-        entries: &[Arc<Entry>],
-        select: impl Fn(&KeptLog, &State) -> Option<u64>,
-    ) -> (Vec<u64>, bool) {
-        let mut renamed: Vec<(PathBuf, u64)> = Vec::new();
-        let mut result = Ok(());
-        let mut rng = self.rng.lock().fork();
-        for Entry { log, state } in entries.iter().map(|entry| &**entry) {
-            let mut state = state.lock();
-            if state.is_gone {
-                continue;
-            }
-            let Some(bytes) = select(log, &state) else { continue };
-            match log.give_up(&*self.storage, &mut rng) {
-                Ok(path) => renamed.push((path, bytes)),
-                Err(error) => {
-                    result = Err(error);
-                    continue;
-                }
-            }
-            state.unsealed = None;
-            self.kept.remove(log, &mut state);
+        deletion: &Deletion,
+        index: i32,
+        remote: RemoteEnd,
+        image: &MetadataImage,
+    ) -> Result<(), LogError> {
+        let is_online = |entry: &Arc<Entry>| !self.directories.is_offline(entry.log.directory);
+        let entry = self.kept.of_partition(deletion.id, index).into_iter().find(is_online).unwrap_or_else(|| {
+            let directory = self.directories.choose(&self.replica_counts());
+            let path = self.directories.path(directory).join(kept_dir_name(&deletion.name, index, deletion.id));
+            self.kept.add_unless_known(KeptLog { topic_id: deletion.id, index, directory, path })
+        });
+        let mut state = entry.state.lock();
+        if state.is_gone {
+            return Err(LogError::Rejected("it has just been removed".to_owned()));
         }
-        let dir = self.directories.path(directory);
-        if !renamed.is_empty() {
-            result = result.and(self.storage.sync_dir(dir).map_err(|error| StorageError::new(dir, error)));
+        state.held_until_mono_ms = state.held_until_mono_ms.max(self.clock.now().mono_ms.saturating_add(HOLD_MS));
+        if entry.log.exists(&*self.storage) {
+            return Ok(());
         }
-        let mut is_done = result.is_ok();
-        for (path, _) in &renamed {
-            if self.storage.remove_dir_all(path).is_err() && self.storage.exists(path) {
-                // This retries the removal, and reports its failure.
-                self.effects.remove_dir_later(path.clone(), 0);
-                is_done = false;
-            }
-        }
-        if let Err(error) = result {
-            tracing::warn!(
-                "Cannot remove the log of a deleted topic: {error}. It keeps using disk space until a retry succeeds. \
-                 Check the disk and its permissions."
-            );
-            self.directory_failed(directory, &error);
-        }
-        (renamed.into_iter().map(|(_, bytes)| bytes).collect(), is_done)
+        let settings = self.settings_with(&deletion.name, Some(&image.deleted_configs(deletion.id)));
+        let rebuilt = entry.log.rebuild(remote, &self.opening(&entry.log, &settings, 1));
+        self.review_kept_logs();
+        rebuilt
     }
 }

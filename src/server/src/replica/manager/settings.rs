@@ -18,7 +18,7 @@ impl ReplicaManager {
         self.settings_with(topic, image.topic_configs(topic))
     }
 
-    pub(super) fn settings_with(&self, topic: &str, configs: Option<&Configs>) -> TopicSettings {
+    pub(crate) fn settings_with(&self, topic: &str, configs: Option<&Configs>) -> TopicSettings {
         let mut overrides: TopicOverrides =
             configs.into_iter().flatten().map(|(k, v)| (k.clone(), v.clone())).collect();
         metadata_topic::pin(topic, &mut overrides);

@@ -13,7 +13,7 @@ use std::io;
 use std::sync::Arc;
 
 /// The inputs for opening a log.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct OpenParams {
     /// Whether the log directory was closed cleanly (`.kafka_cleanshutdown`).
     pub clean_shutdown: bool,

@@ -40,7 +40,7 @@ async fn run(writer: &Writer<'_>, route: &str, body: Value, lease: &mut Lease<'_
         "configure_topic" => topics::configure(writer, body).await,
         "add_partitions" => topics::add_partitions(writer, body).await,
         "empty_topic" => topics::empty(writer, body).await,
-        "preview_deletion" => topics::preview_deletion(writer, body),
+        "preview_deletion" => topics::preview_deletion(writer, body).await,
         "delete_topic" => topics::delete(writer, body).await,
         "undelete_topic" => topics::undelete(writer, body).await,
         "serializer" => records::serializer(writer, body, lease).await,

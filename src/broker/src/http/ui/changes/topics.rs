@@ -7,10 +7,11 @@ use crate::http::{Fields, HttpResult, Rejection};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::{Uuid, uuid_to_text};
 use ottla_client::text;
+use ottla_config::keys::topic::REMOTE_STORAGE_ENABLE;
 use ottla_controller::deletions;
 use ottla_metadata::TopicImage;
 use ottla_metadata::image::ConfigResource;
-use ottla_metadata::requests::undelete::{Missing, UndeleteRequest, UndeleteResponse};
+use ottla_metadata::requests::undelete::{Missing, Undelete, UndeleteRequest, UndeleteResponse};
 use ottla_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use ottla_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use ottla_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
@@ -20,8 +21,9 @@ use ottla_protocol::messages::{
     CreatePartitionsRequest, CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
     IncrementalAlterConfigsRequest,
 };
+use ottla_server::handlers::undelete::too_full_to_keep;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The operations of IncrementalAlterConfigs.
@@ -148,12 +150,16 @@ async fn delete_records(writer: &Writer<'_>, name: &str, leader: i32, indexes: &
 }
 
 /// Returns how long a topic would be kept after its deletion, by this node's settings.
-pub(super) fn preview_deletion(writer: &Writer<'_>, body: Value) -> HttpResult {
+pub(super) async fn preview_deletion(writer: &Writer<'_>, body: Value) -> HttpResult {
     let topic = shown(writer, &Fields::parse(body, &["topic", "id"])?)?;
     let (node, config) = (writer.node, writer.node.config.deleted_topics);
-    let kept_ms = deletions::retention_ms(config, &node.metadata.image_full(), &topic.name);
+    let image = node.metadata.image_full();
+    let kept_ms = deletions::retention_ms(config, &image, &topic.name).filter(|_| !node.controller.is_kafka());
+    let is_true = |value: &str| value.trim().eq_ignore_ascii_case("true");
     Ok(json!({
-        "kept_ms": kept_ms.filter(|_| !node.controller.is_kafka()),
+        "kept_ms": kept_ms,
+        "too_full": if kept_ms.is_some() { too_full_to_keep(node, &topic).await } else { Vec::new() },
+        "is_tiered": image.config(&ConfigResource::topic(&*topic.name), REMOTE_STORAGE_ENABLE).is_some_and(is_true),
         "free_percent": config.free_disk_percent,
         "is_active_controller": node.controller.leader().id == node.id,
     }))
@@ -170,27 +176,42 @@ pub(super) async fn delete(writer: &Writer<'_>, body: Value) -> HttpResult {
     Ok(json!({}))
 }
 
-/// Restores a deleted topic as `name`. With `partial`, it gives up what is missing.
+/// Restores a deleted topic as `name`. With `partial`, it gives up what is missing. With `replace`, it deletes a topic
+/// that has the name.
 pub(super) async fn undelete(writer: &Writer<'_>, body: Value) -> HttpResult {
     const WHAT: &str = "The topic was not restored";
-    let fields = Fields::parse(body, &["topic", "id", "name", "config", "partial"])?;
+    let fields = Fields::parse(body, &["topic", "id", "name", "config", "partial", "replace"])?;
     let configs = config_in(&fields)?.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned())));
-    let request = UndeleteRequest::Undelete {
+    let request = UndeleteRequest::Undelete(Undelete {
         topic: fields.required_name("topic")?.to_owned(),
         id: Some(id_in(&fields)?),
         name: fields.name("name")?.map(str::to_owned),
         allows_partial: fields.flag("partial")?,
         configs: configs.collect(),
-    };
-    let response = as_user::undelete(writer.node, writer.user.caller(), request).await;
-    let (is_restored, missing, expiring) = match response.map_err(|error| rejected(WHAT, &error))? {
-        UndeleteResponse::Restored { given_up, expiring, .. } => (true, given_up, expiring),
-        UndeleteResponse::Incomplete(missing) => (false, missing, Vec::new()),
-        UndeleteResponse::Listed(_) | UndeleteResponse::Purged { .. } => return Err(missing_result(WHAT)),
-    };
-    let is_expired = missing.iter().any(|it| matches!(it, Missing::Expired { .. }));
-    let missing = Vec::from_iter(missing.iter().map(Missing::to_string));
-    Ok(json!({ "is_restored": is_restored, "missing": missing, "is_expired": is_expired, "expiring": expiring }))
+        replaces: fields.flag("replace")?,
+    });
+    let texts = |missing: &[Missing]| Vec::from_iter(missing.iter().map(Missing::to_string));
+    match as_user::undelete(writer.node, writer.user.caller(), request).await {
+        Ok(UndeleteResponse::Restored(it)) => Ok(json!({
+            "result": "restored", "missing": texts(&it.given_up), "expiring": it.expiring,
+            "has_replaced": it.replaced.is_some(), "has_other_acls": it.has_other_acls,
+        })),
+        Ok(UndeleteResponse::Incomplete(missing)) => {
+            let settings = missing.iter().flat_map(|it| match it {
+                Missing::Expired { settings, .. } => &settings[..],
+                _ => &[],
+            });
+            Ok(json!({
+                "result": "incomplete", "missing": texts(&missing), "settings": BTreeSet::from_iter(settings),
+                "awaits_brokers": missing.iter().any(|it| matches!(it, Missing::Log { down, .. } if !down.is_empty())),
+                "awaits_transactions": missing.iter().any(|it| matches!(it, Missing::Transaction { .. })),
+                "may_give_up": missing.iter().any(|it| !matches!(it, Missing::Expired { .. })),
+            }))
+        }
+        Ok(UndeleteResponse::Listed(_) | UndeleteResponse::Purged { .. }) => Err(missing_result(WHAT)),
+        Err(error) if error.error == KafkaError::TopicAlreadyExists => Ok(json!({ "result": "name_taken" })),
+        Err(error) => Err(rejected(WHAT, &error)),
+    }
 }
 
 fn shown(writer: &Writer<'_>, fields: &Fields) -> HttpResult<Arc<TopicImage>> {

@@ -39,7 +39,7 @@ impl Storage for Volume {
         let used = self.disk.allocated();
         self.peak.fetch_max(used, Ordering::Relaxed);
         let usable_bytes = self.capacity.load(Ordering::Relaxed).saturating_sub(used);
-        Ok(Space { total_bytes: 8 * SEGMENT_BYTES, usable_bytes })
+        Ok(Space { total_bytes: 8 * SEGMENT_BYTES, usable_bytes, ..Space::default() })
     }
 }
 

@@ -1,7 +1,8 @@
 //! The logs of deleted topics: when they are removed, and how a restored topic adopts them.
 
 use super::*;
-use ottla_metadata::notes::deletions::{Deletion, DeletionState, Inheritance};
+use ottla_metadata::notes::deletions::{Deletion, DeletionState};
+use ottla_metadata::notes::inheritance::{Inheritance, InheritedEnd};
 use ottla_metadata::{MetadataLoader, MetadataVersion};
 use ottla_record::generated::metadata::{ConfigRecord, MetadataRecord, TopicRecord};
 use ottla_storage::log_dirs::names::kept_topic_id;
@@ -22,7 +23,8 @@ fn image_with(
 ) -> Arc<MetadataImage> {
     let (id, next_id, deleted_by) = (id_of(7), id_of(8), String::new());
     let deletion = Deletion { id, name: "t".into(), next_id, state, deleted_ms: 0, expires_ms, deleted_by };
-    let entries = Inheritance { end_offset, ..Inheritance::default() }.entries(0).into_iter().chain([deletion.entry()]);
+    let end = InheritedEnd { offset: end_offset, leader_epoch: None };
+    let entries = Inheritance { end, ..Inheritance::default() }.entries(0).into_iter().chain([deletion.entry()]);
     let resource = Deletion::resource(id);
     let record = |(name, value)| {
         let (resource_type, resource_name) = (resource.resource_type, resource.name.clone());
@@ -136,7 +138,10 @@ fn a_kept_log_waits_for_the_log_of_a_later_topic_with_its_name_to_go() {
 }
 
 #[test]
-fn a_partition_that_was_restored_as_empty_adopts_no_records() {
-    let (_disk, node) = deleted(i64::MAX);
-    assert_eq!(end_of(&restore_up_to(&node, registration(&[1], 1, 1), 0).unwrap()), 0);
+fn a_replica_adopts_no_record_beyond_the_end_of_the_restored_partition() {
+    for end_offset in [0, 1] {
+        let (_disk, node) = deleted(i64::MAX);
+        assert_eq!(end_of(&restore_up_to(&node, registration(&[1, 2], 1, 1), end_offset).unwrap()), end_offset);
+        assert!(!node.manager.recreated_logs().contains(&(id_of(8), 0)), "an accepted loss raises no alarm");
+    }
 }
