@@ -419,7 +419,7 @@ fn raft_messages() -> Vec<(String, PeerMessage)> {
     requests.into_iter().chain(responses).enumerate().map(message).chain(special).collect()
 }
 
-fn own_fields() -> [(&'static str, OwnFields); 4] {
+fn own_fields() -> [(&'static str, OwnFields); 5] {
     let all = OwnFields {
         authorizer: Some(text("settings")),
         has_same_authorizer: true,
@@ -438,6 +438,7 @@ fn own_fields() -> [(&'static str, OwnFields); 4] {
         ("tag/default", OwnFields::default()),
         ("tag/reports", reports),
         ("tag/in_sync_epoch", with_epoch),
+        ("tag/lease_suspended", OwnFields { is_lease_suspended: true, ..OwnFields::default() }),
     ]
 }
 

@@ -1,5 +1,6 @@
 //! Tests a node through client requests while its disks fill up, fail or return corrupt data.
 
+mod handovers;
 mod pod;
 mod progress;
 mod volumes;

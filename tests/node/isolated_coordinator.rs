@@ -97,7 +97,7 @@ fn lose(controller: Broker, coordinator: &Broker) {
 }
 
 /// Returns the error code and the offsets of the group "g".
-fn committed(client: &mut Client) -> (i16, Vec<i64>) {
+pub(crate) fn committed(client: &mut Client) -> (i16, Vec<i64>) {
     let topics = Some(vec![OffsetFetchRequestTopic { name: s("t"), partition_indexes: vec![0] }]);
     let response = client.call(&OffsetFetchRequest { group_id: s("g"), topics, ..Default::default() }, 7);
     (response.error_code, response.topics.iter().flat_map(|it| &it.partitions).map(|it| it.committed_offset).collect())

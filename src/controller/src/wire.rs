@@ -74,6 +74,10 @@ pub struct OwnFields {
     pub authorizer: Option<String>,
     /// In the ApiVersions response: whether the controller has the same authorizer settings.
     pub has_same_authorizer: bool,
+    /// In the ApiVersions response: whether the broker has suspended its coordinators' lease, so that their successors
+    /// need not wait for it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_lease_suspended: bool,
     /// In BrokerHeartbeat: directories that take no appends for now, because they are full or hang.
     pub full_log_dirs: Vec<Uuid>,
     /// In BrokerHeartbeat: directories that are low on disk space, and reject appends to user topics.

@@ -6,7 +6,7 @@ use ottla_server::node::Node;
 use std::net::SocketAddr;
 
 /// Broker 2 of the cluster of `first`, with logs in `a` and `b`, and its metadata in a third directory.
-fn join(first: &Broker, admin: SocketAddr, more: &[&str]) -> World {
+pub(super) fn join(first: &Broker, admin: SocketAddr, more: &[&str]) -> World {
     let cluster_id = first.connect().call(&DescribeClusterRequest::default(), 0).cluster_id.to_string();
     let mut world = World { dir: tempfile::tempdir().unwrap(), disk: Faulty::new(), node: None };
     let at = |name: &str| world.dir.path().join(name).display().to_string();
@@ -26,12 +26,12 @@ fn join(first: &Broker, admin: SocketAddr, more: &[&str]) -> World {
     world
 }
 
-fn node_of(world: &World) -> &Node {
+pub(super) fn node_of(world: &World) -> &Node {
     world.node.as_ref().unwrap().node()
 }
 
 /// Makes a topic of one partition, and waits until broker 2 has its log.
-fn create_at(world: &World, client: &mut Client, topic: &str, brokers: &[i32]) {
+pub(super) fn create_at(world: &World, client: &mut Client, topic: &str, brokers: &[i32]) {
     let mut request = create_request(topic, -1, &[]);
     request.topics[0].replication_factor = -1;
     let brokers = brokers.iter().copied().map(BrokerId).collect();

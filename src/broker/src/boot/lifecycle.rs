@@ -140,7 +140,7 @@ struct Asked {
 fn ask(
     node: &Arc<Node>,
     registration: &Registration,
-    lease: &Lease,
+    lease: &mut Lease,
     number: u64,
     question: Question,
     within_ms: u64,
@@ -154,16 +154,18 @@ fn ask(
             Request::BrokerHeartbeat(heartbeat)
         }
     };
+    // Any other request may leave the broker fenced. It is sent after the suspension has been published, because the
+    // future below does nothing until it is polled.
+    let asks_to_serve = matches!(&request, Request::BrokerHeartbeat(it) if !it.want_fence && !it.want_shut_down);
+    match asks_to_serve {
+        true => lease.resume(),
+        false => lease.suspend(),
+    }
     let node = Arc::clone(node);
     let timeout_ms = i32::try_from(within_ms).unwrap_or(i32::MAX);
-    // The decision's offset matters only for a request that may unfence the broker.
-    let needs_offset = match node.lifecycle.with(|lifecycle| lifecycle.phase()) {
-        Phase::Recovery => true,
-        Phase::Running => lease.left_ms(now) == 0,
-        _ => false,
-    };
     let response = async move {
-        match needs_offset {
+        // With Kafka's controllers, the decision's offset costs a second request.
+        match asks_to_serve {
             true => node.controller.decide(request, timeout_ms).await,
             false => (node.controller.request(request, timeout_ms).await, -1),
         }
@@ -200,7 +202,7 @@ async fn run(node: Arc<Node>, registration: Registration) {
         }
         let wait_ms = match step {
             Step::Ask { number, question, within_ms } => {
-                asked = Some(ask(&node, &registration, &lease, number, question, within_ms));
+                asked = Some(ask(&node, &registration, &mut lease, number, question, within_ms));
                 continue;
             }
             Step::Wait { ms } => ms,
@@ -253,11 +255,12 @@ async fn run(node: Arc<Node>, registration: Registration) {
 fn publish_lease(node: &Node, lease: &mut Lease) {
     lease.on_applied(node.metadata.applied());
     if node.replicas.directories().metadata_waits() {
-        lease.end();
+        lease.suspend();
     }
     // A pause between the two readings of the clock can only shorten the lease.
     let start = time::Instant::now();
     node.metadata.set_lease_end(start + Duration::from_millis(lease.left_ms(node.clock.now())));
+    node.metadata.set_lease_suspended(lease.is_suspended());
 }
 
 fn take_response(node: &Node, asked: &Asked, (result, offset): Decided, last_error: &mut Option<ApiError>) {

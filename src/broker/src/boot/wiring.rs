@@ -38,7 +38,9 @@ use ottla_server::replica::effects::EffectRunner;
 use ottla_server::replica::fetchers::Fetchers;
 use ottla_server::replica::manager::Parts;
 use ottla_server::replica::watched::{Disks, awaited};
-use ottla_server::shards::{Brokers, GroupCoordinators, Host, Schemas, ShareCoordinators, Transactions, in_load_order};
+use ottla_server::shards::{
+    Brokers, GroupCoordinators, HandoverConfig, Host, Schemas, ShareCoordinators, Transactions, in_load_order,
+};
 use ottla_server::telemetry::metrics::Metrics;
 use ottla_server::testing::state::Testing;
 use ottla_server::testing::state::controls::Controls;
@@ -204,6 +206,11 @@ impl Wiring<'_> {
             runtime: self.data.clone(),
             dialer: Arc::clone(&self.security.brokers),
             waits: config.waits,
+            handover: HandoverConfig {
+                node_id: id,
+                listener: config.inter_broker_listener.clone(),
+                limits: lifecycle::limits(&config),
+            },
         };
         let remote = self.remote_log_manager(&config, &host, &replicas, &controller);
         let share_coordinators =

@@ -45,7 +45,9 @@ async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVers
     let listener = context.connection.listener_type();
     let release = context.connection.as_version();
     if let Some(own) = context.own.as_ref().filter(|_| context.caller().is_some()) {
-        own.returned.lock().has_same_authorizer = own.asked.authorizer == node.security.authorizer_settings();
+        let mut returned = own.returned.lock();
+        returned.has_same_authorizer = own.asked.authorizer == node.security.authorizer_settings();
+        returned.is_lease_suspended = node.metadata.is_lease_suspended();
     }
     let of_kafka = node.controller.apis_of_kafka();
     let served = context.connection.apis.iter().filter(|api| api.is_served_on(listener));
@@ -72,6 +74,7 @@ async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVers
                 max_version: range.max,
             })
             .collect();
+        // A new coordinator relies on this to know that the node has acted on a change (`shards::runtime::handover`).
         response.finalized_features_epoch = image.last_offset();
         response.finalized_features = image
             .finalized_features()

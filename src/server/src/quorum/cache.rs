@@ -5,7 +5,7 @@ use ottla_metadata::changes::Changes;
 use ottla_metadata::image::MetadataImage;
 use ottla_metadata::registration::Endpoint;
 use ottla_net::time::{self, Instant};
-use std::sync::atomic::{AtomicI16, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI16, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -21,6 +21,7 @@ pub struct MetadataCache {
     watcher: OnceLock<Watcher>,
     /// The number and the end of the broker's last lease.
     lease: ArcSwapOption<(u64, Instant)>,
+    is_lease_suspended: AtomicBool,
 }
 
 type OnCommit = dyn Fn(&MetadataImage, &Changes) + Send + Sync;
@@ -43,6 +44,7 @@ impl MetadataCache {
             permissions_offset: AtomicI64::new(-1),
             watcher: OnceLock::new(),
             lease: ArcSwapOption::empty(),
+            is_lease_suspended: AtomicBool::new(false),
         })
     }
 
@@ -62,8 +64,8 @@ impl MetadataCache {
         self.latest.load()
     }
 
-    /// Returns the number of the broker's [lease](ottla_replication::lease), or `None` if the image may name this
-    /// broker as the leader of partitions that it has lost. The number changes after any time without a lease.
+    /// Returns the number of the broker's [lease](ottla_replication::lease), or `None` if other brokers may
+    /// serve in place of its coordinators. The number changes after any time without a lease.
     pub fn lease(&self) -> Option<u64> {
         self.lease.load().as_deref().filter(|(_, end)| Instant::now() < *end).map(|(number, _)| *number)
     }
@@ -72,6 +74,16 @@ impl MetadataCache {
     pub fn set_lease_end(&self, end: Instant) {
         let number = self.lease().unwrap_or_else(|| self.lease.load().as_deref().map_or(0, |(last, _)| last + 1));
         self.lease.store(Some(Arc::new((number, end))));
+    }
+
+    /// Whether the broker has no lease, and its next one needs all metadata that is committed by now.
+    pub(crate) fn is_lease_suspended(&self) -> bool {
+        self.is_lease_suspended.load(Ordering::Acquire)
+    }
+
+    /// Call this after [`MetadataCache::set_lease_end`], and before the next heartbeat is sent.
+    pub fn set_lease_suspended(&self, is_suspended: bool) {
+        self.is_lease_suspended.store(is_suspended, Ordering::Release);
     }
 
     /// Whether `broker` still has `endpoint`. If not, a connection to that endpoint may have reached another broker.

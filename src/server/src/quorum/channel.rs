@@ -65,6 +65,22 @@ impl Link {
     }
 }
 
+/// Sends ApiVersions with `own` in Ottla's tag. Only a node of Ottla returns such fields too.
+pub(crate) async fn api_versions(
+    connection: &mut Connection,
+    own: &OwnFields,
+    deadline: Instant,
+) -> io::Result<(ApiVersionsResponse, Option<OwnFields>)> {
+    let request = ApiVersionsRequest {
+        client_software_name: text("ottla"),
+        client_software_version: text(env!("CARGO_PKG_VERSION")),
+        ..Default::default()
+    };
+    let body = translation::body(&request, API_VERSIONS_VERSION)?;
+    let (response, response_fields) = call(connection, &body, Some(own), deadline).await?;
+    Ok((translation::read(&body, response)?, response_fields))
+}
+
 async fn call(
     connection: &mut Connection,
     Body { api_key, version, bytes }: &Body,
@@ -161,15 +177,8 @@ impl Channel {
     }
 
     async fn identify(&self, connection: &mut Connection, deadline: Instant) -> io::Result<ControllerKind> {
-        let request = ApiVersionsRequest {
-            client_software_name: text("ottla"),
-            client_software_version: text(env!("CARGO_PKG_VERSION")),
-            ..Default::default()
-        };
-        let body = translation::body(&request, API_VERSIONS_VERSION)?;
         let own = OwnFields { authorizer: self.authorizer.clone(), ..Default::default() };
-        let (response, response_fields) = call(connection, &body, Some(&own), deadline).await?;
-        let response: ApiVersionsResponse = translation::read(&body, response)?;
+        let (response, response_fields) = api_versions(connection, &own, deadline).await?;
         Ok(match response_fields {
             _ if response.error_code != 0 => return Err(io::ErrorKind::InvalidData.into()),
             Some(response_fields) => ControllerKind::Ottla { has_same_authorizer: response_fields.has_same_authorizer },

@@ -21,7 +21,7 @@ mod verification;
 
 pub use brokers::Brokers;
 pub use groups::GroupCoordinators;
-pub use runtime::{Coordinators, Host};
+pub use runtime::{Coordinators, HandoverConfig, Host};
 pub use schemas::Schemas;
 pub use share_states::ShareCoordinators;
 pub use transactions::Transactions;

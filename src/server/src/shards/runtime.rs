@@ -10,11 +10,14 @@
 //! - Every request that was handed to a shard gets a response, at the latest when the shard is unloaded.
 //! - No response of a shard is returned if another broker may have replaced this one. All of them pass through
 //!   [`Submitted`] or `reading`, which ask `leadership`.
+//! - A shard counts as loading while an earlier leader of its partition may still respond (`handover`).
 
+mod handover;
 mod leadership;
 mod loading;
 mod reading;
 
+pub use handover::HandoverConfig;
 pub use reading::Reader;
 
 use crate::errors;
@@ -23,6 +26,7 @@ use crate::quorum::MetadataCache;
 use crate::replica::Replica;
 use crate::replica::blocking::DiskMutex;
 use crate::telemetry::lines::LINES;
+use handover::Handovers;
 use leadership::Leadership;
 use ottla_base::clock::{Clock, Now};
 use ottla_base::errors::KafkaError;
@@ -82,7 +86,7 @@ pub trait Coordinators: Debug + Send + Sync {
     fn topic(&self) -> &'static str;
 
     /// Records the topic's partition count once. As in Kafka, keys map to the same partitions until the node restarts,
-    /// even if partitions are added.
+    /// even if partitions are added. Also notes which leaders were replaced, so it must precede [`Coordinators::load`].
     fn on_metadata(&self, image: &MetadataImage, changes: &Changes);
 
     /// Loads the shards of partitions that this node has begun to lead. Small shards load on the caller's thread, so
@@ -121,6 +125,7 @@ pub struct Host {
     pub runtime: Handle,
     pub dialer: Arc<crate::peers::Dialer>,
     pub waits: Waits,
+    pub handover: HandoverConfig,
 }
 
 /// How a coordinator uses its topic.
@@ -137,6 +142,7 @@ pub struct Shards<K: Kind> {
     this: Weak<Shards<K>>,
     pub(super) kind: K,
     pub(super) host: Host,
+    handovers: Arc<Handovers>,
     log: LogUse,
     rng: Mutex<Rng>,
     shards: RwLock<BTreeMap<i32, Slot<K::Machine>>>,
@@ -292,6 +298,7 @@ impl<K: Kind> Shards<K> {
         Arc::new_cyclic(|this| Shards {
             this: Weak::clone(this),
             kind,
+            handovers: Handovers::new(K::TOPIC, &host),
             host,
             log,
             rng: Mutex::new(rng),
@@ -684,6 +691,7 @@ impl<K: Kind> Coordinators for Shards<K> {
     }
 
     fn on_metadata(&self, image: &MetadataImage, changes: &Changes) {
+        self.handovers.on_metadata(image);
         if changes.topics_deleted.values().any(|topic| &*topic.name == K::TOPIC) {
             self.partitions.store(0, Ordering::Release);
         }

@@ -6,6 +6,8 @@
 //! While the broker has its [lease](ottla_replication::lease), that costs a look at the clock. Without it, each replica
 //! that the controller could have elected must confirm by a fetch that it still follows. So a cluster without
 //! controllers keeps serving, and so does a partition without other replicas.
+//!
+//! The controller may replace a leader that has its lease. Then the new coordinator [waits](super::handover).
 
 use crate::quorum::MetadataCache;
 use crate::replica::{Replica, ReplicaManager};
@@ -16,7 +18,7 @@ use std::time::Duration;
 
 /// How long a follower may take to confirm. It exceeds the default of `replica.fetch.backoff.ms`.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often a request that waits for followers looks for a new lease or a new leader.
+/// How often a request that waits for followers looks for a new lease.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The leadership of a shard's partition when a request arrived.
@@ -44,7 +46,7 @@ impl Leadership {
         }
     }
 
-    /// Fails with NOT_COORDINATOR if another broker may have become the leader before this call.
+    /// Fails with NOT_COORDINATOR if another broker may have served as the coordinator before this call.
     pub(super) async fn confirm(&self) -> Result<(), KafkaError> {
         // The controller moves the partitions of a hung directory while the broker keeps its lease, and their replicas
         // learn of that only when the disk responds again.
@@ -59,6 +61,7 @@ impl Leadership {
 
     async fn confirm_by_followers(&self) -> Option<()> {
         let mut round = self.replica.confirmations.begin(self.possible_successors()?);
+        let mut applied = self.metadata.subscribe();
         loop {
             // Look at the epoch last, because a lease or a fetch may belong to a later one.
             let waiting_since = round.unconfirmed_since().filter(|_| self.metadata.lease().is_none());
@@ -70,8 +73,12 @@ impl Leadership {
             if Instant::now() >= since + CONFIRMATION_TIMEOUT {
                 return None;
             }
-            // After a timeout, the loop checks again.
-            let _ = time::timeout(RECHECK_INTERVAL, round.fetched()).await;
+            tokio::select! {
+                () = round.fetched() => {}
+                // A stopping broker has no lease, and must redirect its clients as soon as it has been replaced.
+                _ = applied.changed() => {}
+                () = time::sleep(RECHECK_INTERVAL) => {}
+            }
         }
     }
 

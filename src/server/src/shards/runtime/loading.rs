@@ -1,4 +1,5 @@
-//! Loads a shard by replaying its partition (`CoordinatorLoaderImpl`), and publishes it once its records are replicated.
+//! Loads a shard by replaying its partition (`CoordinatorLoaderImpl`), and publishes it once its records are replicated
+//! and the partition's earlier leaders have stepped down.
 //!
 //! Invariant: a load has no effect if leadership was lost or regained meanwhile, because its number is no longer in the
 //! slot. Events for all shards are queued in the slot of a loading shard, and delivered after the load.
@@ -98,13 +99,16 @@ impl<K: Kind> Shards<K> {
         }
         match loaded {
             Ok(None) => return,
-            Ok(Some(loading)) if loading.is_replicated(replica.view().log.high_watermark) => {
+            Ok(Some(loading))
+                if !self.handovers.is_pending(index) && loading.is_replicated(replica.view().log.high_watermark) =>
+            {
                 self.serve(replica, number, Some(loading));
             }
             Ok(Some(loading)) => {
                 let this = Arc::clone(self);
                 let replica = Arc::clone(replica);
                 self.host.runtime.spawn(boxed(async move {
+                    this.handovers.completed(index).await;
                     while !loading.is_ready(replica.view().log.high_watermark, this.host.clock.now()) {
                         if !this.is_loading(index, number) {
                             return;
