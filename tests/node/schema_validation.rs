@@ -223,6 +223,26 @@ fn the_strategy_or_an_alias_names_the_subject() {
 }
 
 #[test]
+fn an_id_with_two_schemas_passes_only_if_the_topics_subject_decides() {
+    let mut node = Validating::start();
+    create(&mut node.client, "orders", 1, &[VALUES]);
+    create(&mut node.client, "other", 1, &[VALUES]);
+    create(&mut node.client, "by-record", 1, &[VALUES, (STRATEGY, RECORD_NAME)]);
+    let canary = node.register("shop.Canary", &avro("Canary"));
+    let key = r#"{"keytype":"SCHEMA","subject":"orders-value","version":1,"magic":1}"#;
+    let value = json!({ "id": 1, "schema": avro("Order")["schema"] }).to_string();
+    let mirrored = build(|batch| _ = batch.append_kv(now_ms(), Some(key.as_bytes()), Some(value.as_bytes())));
+    assert_eq!(produce(&mut node.client, "_schemas", mirrored).error_code, 0);
+
+    assert_eq!(node.rejection("orders", &canary.id), None);
+    for topic in ["other", "by-record"] {
+        let why = node.rejection(topic, &canary.id).unwrap();
+        assert!(["id 1 ", "shop.Canary", "orders-value"].iter().all(|word| why.contains(word)), "{why}");
+    }
+    assert_eq!(node.rejection("by-record", &canary.guid), None);
+}
+
+#[test]
 fn an_id_counts_only_in_the_topics_context() {
     let mut node = Validating::start();
     let context = ("confluent.schema.validation.context.name", ".sales");

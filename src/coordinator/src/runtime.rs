@@ -279,7 +279,7 @@ impl<S: StateMachine> Cx<'_, S> {
     }
 
     /// Sets a timer `delay_ms` from now.
-    pub(crate) fn schedule(&mut self, key: S::TimerKey, delay_ms: u64, task: S::TimerTask) {
+    pub fn schedule(&mut self, key: S::TimerKey, delay_ms: u64, task: S::TimerTask) {
         self.timers.schedule(key, self.now.mono_ms.saturating_add(delay_ms), task);
     }
 }

@@ -26,7 +26,7 @@ fn add(entry: &mut Entry, before: &State, record: &Record) {
             };
             entry.add(format_args!("{verb} version {version} of subject {} with schema id {id}", Quoted(subject)));
         }
-        Record::DeleteSubject { subject, version } => {
+        Record::DeleteSubject { subject, version: Some(version) } => {
             entry.add(format_args!("soft-deleted subject {} up to version {version}", Quoted(subject)));
         }
         Record::Config { subject, settings } => {
@@ -54,8 +54,13 @@ fn add(entry: &mut Entry, before: &State, record: &Record) {
             let verb = if *exists { "created" } else { "deleted" };
             entry.add(format_args!("{verb} schema context {}", Quoted(names::shown(context))));
         }
-        // The highest id is bookkeeping, and Ottla never writes the others.
-        Record::HighestId { .. } | Record::ClearSubject { .. } | Record::Foreign | Record::Unreadable { .. } => {}
+        // These are bookkeeping, or Ottla never writes them.
+        Record::HighestId { .. }
+        | Record::DeleteSubject { version: None, .. }
+        | Record::Respelled { .. }
+        | Record::ClearSubject { .. }
+        | Record::Foreign
+        | Record::Unreadable { .. } => {}
     }
 }
 

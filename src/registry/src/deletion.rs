@@ -7,7 +7,7 @@ use crate::call::Reply;
 use crate::errors::{Code, Result, no_subject};
 use crate::machine::Decision;
 use crate::names::{self, DEFAULT, GLOBAL};
-use crate::records::{Record, Stored};
+use crate::records::{Key, Record, Stored};
 use crate::request::Version;
 use crate::state::{State, SubjectVersion};
 use serde_json::json;
@@ -34,7 +34,7 @@ pub(crate) fn delete_subject(state: &State, subject: &str, is_permanent: bool) -
     } else {
         // Count soft-deleted versions too: compaction lets this record replace an earlier one, which covered them.
         let version = state.versions(subject, true).next_back().map_or(0, |(highest, _)| highest);
-        vec![Record::DeleteSubject { subject: subject.to_owned(), version }]
+        vec![Record::DeleteSubject { subject: subject.to_owned(), version: Some(version) }]
     };
     Ok(Decision { records, reply: json!(versions).into() })
 }
@@ -96,25 +96,26 @@ fn check_unreferenced(
 
 /// Returns the records of a permanent deletion. The highest ids come first, so that no split of the batch loses them.
 pub(crate) fn tombstones(state: &State, places: &[SubjectVersion]) -> Vec<Record> {
-    let contexts = BTreeSet::from_iter(places.iter().map(|(subject, _)| names::context_of(subject)));
-    let kept = contexts.into_iter().filter_map(|name| {
+    let kept = highest_ids(state, places.iter().map(|(subject, _)| names::context_of(subject)));
+    kept.chain(places.iter().map(|(subject, version)| Key::Schema(subject.to_string(), *version).tombstone())).collect()
+}
+
+/// Returns the records that keep the ids of these contexts assigned, for use before their versions are removed.
+pub(crate) fn highest_ids<'a>(state: &State, contexts: impl Iterator<Item = &'a str>) -> impl Iterator<Item = Record> {
+    BTreeSet::from_iter(contexts).into_iter().filter_map(|name| {
         let context = state.context(name);
         let id = context.highest_id;
         (context.highest_id_at_deletion < id).then(|| Record::HighestId { context: name.to_owned(), id })
-    });
-    let tombstone = |(subject, version): &SubjectVersion| Record::Schema {
-        subject: subject.to_string(),
-        version: *version,
-        stored: None,
-    };
-    kept.chain(places.iter().map(tombstone)).collect()
+    })
 }
 
-/// Returns the tombstones for a subject's configuration and mode, which are deleted with its last version.
+/// Returns the tombstones for a subject's configuration and mode, which are deleted with its last version. So is a
+/// soft deletion in another spelling.
 fn setting_tombstones(state: &State, subject: &str) -> impl Iterator<Item = Record> + use<> {
+    let soft_deletion = Some(Key::DeleteSubject(subject.to_owned())).filter(|key| state.spellings.has(key));
     let subject = Some(subject.to_owned());
     let config =
         state.configs.contains_key(&subject).then(|| Record::Config { subject: subject.clone(), settings: None });
     let mode = state.modes.contains_key(&subject).then_some(Record::Mode { subject, mode: None });
-    config.into_iter().chain(mode)
+    config.into_iter().chain(mode).chain(soft_deletion.as_ref().map(Key::tombstone))
 }

@@ -28,6 +28,9 @@ pub enum Code {
     /// Ottla's own code: several contexts have a matching schema.
     Ambiguous = 40490,
     Incompatible = 40901,
+    /// Ottla's own code: one context has several schemas with the id. Its status is not 404, which clients take for
+    /// a missing schema.
+    IdConflict = 40990,
     InvalidSchema = 42201,
     InvalidVersion = 42202,
     InvalidLevel = 42203,

@@ -6,12 +6,15 @@
 //! `search` finds a schema by id, GUID or version, and `lookup` and `confluent_text` by its text. [`parsed`] leads to
 //! the three schema languages. [`validation`] serves a broker that checks the schema ids of records. `retired` has the
 //! schemas that a reset of the test controls has removed. `outcome` describes a call for the report of a failed test,
-//! and `audit` its changes for the audit log.
+//! and `audit` its changes for the audit log. `spellings` and [`conflicts`] deal with the keys and the ids that other
+//! registries have written.
 //!
 //! Invariants
 //! - The state changes only when a record is replayed. Handlers return records.
 //! - Every response, including an error, waits until the records that it depends on are committed.
 //! - An id that a client has received is never given to another schema of its context, unless an import asks for it.
+//! - No compaction brings back what was deleted or replaced.
+//! - An id that has different schemas is served only for a subject that has just one of them.
 
 pub mod admission;
 mod audit;
@@ -19,6 +22,7 @@ pub mod call;
 mod compatibility;
 mod configuration;
 mod configured_metadata;
+pub mod conflicts;
 mod confluent_text;
 mod content;
 mod contract;
@@ -40,6 +44,7 @@ mod reserved_fields;
 mod retired;
 mod search;
 pub mod settings;
+mod spellings;
 mod state;
 #[cfg(test)]
 mod tests;

@@ -1,26 +1,29 @@
 //! The registry as a coordinator: it decides a request, writes the records, and replies once they are committed.
 
 use crate::call::{Call, Reply};
+use crate::conflicts::{self, Conflict};
 use crate::errors::{Code, Result};
 use crate::parameters::Parameters;
 use crate::records::{Record, Stored};
 use crate::request::{Aspect, Request, Route};
 use crate::settings::CompatibilityLevel;
 use crate::state::State;
-use crate::{TOPIC, audit, compatibility, configuration, deletion, encrypted, names, reads, register, retired, search};
+use crate::{
+    TOPIC, audit, compatibility, configuration, deletion, encrypted, names, reads, register, retired, search, spellings,
+};
 use ottla_base::errors::KafkaError;
-use ottla_coordinator::entries::Entries;
 use ottla_coordinator::runtime::{Cx, Replay, ReplayEnv, RequestToken, STEPS_LARGE, StateMachine, WriteFailure};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::audit::Entry;
 use ottla_metadata::notes::Note;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 
 /// The memory limit for schemas and settings. Beyond it, only deletions are accepted.
 const BYTES_MAX: usize = 1 << 30;
+/// How long to wait before a repair that the log has rejected is tried again, as when the ISR is still too small.
+const REPAIR_RETRY_MS: u64 = 10_000;
 
 #[derive(Clone, Debug, Default)]
 pub struct RegistryConfig {
@@ -47,6 +50,15 @@ pub struct Registry {
 pub struct Decision {
     pub records: Vec<Record>,
     pub reply: Reply,
+}
+
+/// What the node has to log.
+#[derive(Debug)]
+pub enum Report {
+    /// A committed change, for the audit log.
+    Change(Entry),
+    /// All conflicts in the topic that has just been loaded.
+    Conflicts(Vec<Conflict>),
 }
 
 impl Decision {
@@ -109,6 +121,15 @@ impl Registry {
         self.state.contexts().nth(1).is_some()
     }
 
+    /// Completes deletions without waiting for a change, because compaction may drop their tombstones before one comes.
+    fn repair(&self, cx: &mut Cx<'_, Self>) {
+        let entries = spellings::repair(&self.state);
+        if !entries.records().is_empty() {
+            cx.write_entries(entries, Replay::Yes, None);
+            cx.schedule((), REPAIR_RETRY_MS, ());
+        }
+    }
+
     pub fn decide(&self, request: &Request) -> Decision {
         let decided = self.route(request).and_then(|decision| {
             let adds = |record: &Record| {
@@ -119,7 +140,7 @@ impl Registry {
             };
             match request.write_rejection.as_ref().filter(|_| !decision.records.is_empty()) {
                 Some(why) => Err(Code::Store.says(why)),
-                None if self.state.bytes > BYTES_MAX && decision.records.iter().any(adds) => Err(Code::TooLarge
+                None if self.state.bytes() > BYTES_MAX && decision.records.iter().any(adds) => Err(Code::TooLarge
                     .says(format!("The registry has more than {BYTES_MAX} bytes: delete subjects permanently"))),
                 None => Ok(decision),
             }
@@ -187,15 +208,16 @@ impl StateMachine for Registry {
     type Request = Request;
     /// The error comes from writing to the log.
     type Response = Result<Reply, KafkaError>;
-    type TimerKey = Infallible;
+    /// The only timer retries a repair.
+    type TimerKey = ();
     type TimerTask = ();
     type Followup = Entry;
-    /// A committed change, for the audit log.
-    type Call = Entry;
+    type Call = Report;
 
     /// A request is small if it neither parses a schema nor iterates over many.
     fn steps(&self, request: &Request, _: ottla_base::clock::Now) -> usize {
         match request.route {
+            Route::Schema(..) if !self.state.context(names::DEFAULT).suspect_ids.is_empty() => STEPS_LARGE,
             Route::Schema(_, Aspect::Complete) | Route::Version(_, _, Aspect::Complete)
                 if request.parameters.format.is_none() && !self.has_contexts() =>
             {
@@ -214,21 +236,20 @@ impl StateMachine for Registry {
         if self.is_settled(&request) {
             return cx.reply(token, Ok(reply));
         }
-        // Each record is valid without the later ones, so a batch may be split anywhere.
-        let split_points = (1..records.len()).collect();
         let entry = (!records.is_empty()).then(|| audit::describe(request.requester.as_ref(), &self.state, &records));
-        cx.write_entries(Entries::Divisible(records, split_points), Replay::Yes, entry);
+        cx.write_entries(spellings::change(&self.state, records), Replay::Yes, entry);
         cx.reply_when_committed(token, Ok(reply));
     }
 
     fn replay(&mut self, offset: i64, _: i64, record: Record, _: &mut ReplayEnv<'_, Self>) {
         if self.is_loaded {
-            encrypted::warn_of_record(&self.state, &record);
+            encrypted::warn_of_record(&self.state, record.meaning());
         }
-        match &record {
+        match record.meaning() {
             Record::Unreadable { .. } => self.unreadable.get_or_insert((0, offset)).0 += 1,
             Record::Schema { stored: Some(Stored { id, content, .. }), .. }
-                if offset >= self.high_watermark && self.state.of_id(&content.context, *id).next().is_none() =>
+                if offset >= self.high_watermark
+                    && self.state.of_id(&content.context, *id).all(|(_, it)| it.content != *content) =>
             {
                 self.uncommitted_ids.insert((content.context.clone(), *id), offset);
             }
@@ -237,8 +258,11 @@ impl StateMachine for Registry {
         self.state.replay(record);
     }
 
-    fn on_loaded(&mut self, _: &mut Cx<'_, Self>) {
+    fn on_loaded(&mut self, cx: &mut Cx<'_, Self>) {
         self.is_loaded = true;
+        self.repair(cx);
+        // Only other writers cause conflicts, and the registry is loaded again to read their records.
+        cx.call(Report::Conflicts(conflicts::all(&self.state)));
         encrypted::warn_of_all(&self.state);
         if let Some((count, offset)) = self.unreadable {
             tracing::warn!(
@@ -251,7 +275,7 @@ impl StateMachine for Registry {
 
     fn on_decided(&mut self, entry: Entry, written: Result<(), WriteFailure>, cx: &mut Cx<'_, Self>) {
         if written.is_ok() {
-            cx.call(entry);
+            cx.call(Report::Change(entry));
         }
     }
 
@@ -260,8 +284,8 @@ impl StateMachine for Registry {
         self.uncommitted_ids.retain(|_, offset| *offset >= high_watermark);
     }
 
-    fn on_timer(&mut self, key: Infallible, (): (), _: &mut Cx<'_, Self>) {
-        match key {}
+    fn on_timer(&mut self, (): (), (): (), cx: &mut Cx<'_, Self>) {
+        self.repair(cx);
     }
 
     fn on_unloaded(&mut self, _: &mut Cx<'_, Self>) {}

@@ -36,7 +36,7 @@ pub(crate) enum Rules {
 }
 
 /// The key that a look-up compares when the texts differ.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Identity {
     /// The hash of [`Language::identity`].
     pub hash: [u8; 16],

@@ -1,6 +1,7 @@
 //! The read-only routes: contexts, subjects, versions, and schemas by id or GUID.
 
 use crate::call::{REPLY_BYTES_MAX, Reply};
+use crate::conflicts;
 use crate::content::Content;
 use crate::errors::{Code, Result, no_subject};
 use crate::legacy;
@@ -154,7 +155,11 @@ pub(crate) fn schema(state: &State, request: &Request, key: &SchemaKey, aspect: 
     let found = search::by_key(state, key, &parameters.subject)?;
     let Stored { id, content, .. } = found.stored;
     let versions = || match key {
-        SchemaKey::Id(_) => Vec::from_iter(state.of_id(&content.context, *id)),
+        SchemaKey::Id(_) => {
+            // If the subject has decided between several schemas, the versions of the others do not belong here.
+            let is_other = |it: &Stored| conflicts::is_same(state, &it.content, content) == Ok(false);
+            Vec::from_iter(state.of_id(&content.context, *id).filter(|(_, it)| !is_other(it)))
+        }
         SchemaKey::Guid(_) => Vec::from_iter(state.of_guid(content.guid())),
     };
     let places = || versions().into_iter().filter(|(_, it)| parameters.wants(it.is_deleted)).map(|(place, _)| place);

@@ -46,7 +46,7 @@ pub enum Record {
     /// Soft-deletes the subject's versions up to this one.
     DeleteSubject {
         subject: String,
-        version: i32,
+        version: Option<i32>,
     },
     /// Removes the soft-deleted versions of a subject, of a context, or with `None` of all contexts. Ottla reads this
     /// record but never writes it, because compaction can bring the versions back.
@@ -61,6 +61,11 @@ pub enum Record {
     HighestId {
         context: String,
         id: i32,
+    },
+    /// A record whose key has other bytes than Ottla would write. See `spellings`.
+    Respelled {
+        key: Bytes,
+        record: Box<Record>,
     },
     /// A record of another key type, which stays in the topic.
     Foreign,
@@ -104,8 +109,9 @@ impl Record {
             ("MODE", value) => {
                 Record::Mode { subject, mode: value.and_then(|it| Some(it.get("mode")?.as_str()?.to_owned())) }
             }
-            ("DELETE_SUBJECT", Some(value)) => {
-                Record::DeleteSubject { subject: subject?, version: as_i32(value.get("version")?)? }
+            ("DELETE_SUBJECT", value) => {
+                let version = value.map_or(Some(None), |value| as_i32(value.get("version")?).map(Some))?;
+                Record::DeleteSubject { subject: subject?, version }
             }
             ("CLEAR_SUBJECT", Some(_)) => Record::ClearSubject { subject },
             ("CONTEXT", value) if key["tenant"] == TENANT => {
@@ -115,72 +121,136 @@ impl Record {
         })
     }
 
-    /// Returns the key and the value, or `None` for a record that Ottla never writes.
-    fn key_and_value(&self) -> Option<(Value, Option<Value>)> {
-        let key = |kind: &str, subject: Option<&str>| json!({ "keytype": kind, "subject": subject, "magic": 0 });
+    /// Returns the record as it would be in Ottla's spelling of its key.
+    pub(crate) fn meaning(&self) -> &Record {
+        if let Record::Respelled { record, .. } = self { record } else { self }
+    }
+
+    /// Returns the key, if the record is of a kind that Ottla can delete.
+    pub(crate) fn key(&self) -> Option<Key> {
+        Some(match self {
+            Record::Schema { subject, version, .. } => Key::Schema(subject.clone(), *version),
+            Record::Config { subject, .. } => Key::Config(subject.clone()),
+            Record::Mode { subject, .. } => Key::Mode(subject.clone()),
+            Record::DeleteSubject { subject, .. } => Key::DeleteSubject(subject.clone()),
+            Record::Context { context, .. } => Key::Context(context.clone()),
+            Record::Respelled { record, .. } => return record.key(),
+            Record::HighestId { .. } | Record::ClearSubject { .. } | Record::Foreign | Record::Unreadable { .. } => {
+                return None;
+            }
+        })
+    }
+
+    /// Returns the value, or `None` for a tombstone and for a record that Ottla never writes.
+    fn value(&self) -> Option<Value> {
         let of_subject = |subject: &Option<String>, fields: Map<String, Value>| {
             let subject = subject.iter().map(|name| ("subject".to_owned(), name.as_str().into()));
             Value::Object(subject.chain(fields).collect())
         };
-        Some(match self {
+        match self {
             Record::Schema { subject, version, stored } => {
-                let value = stored.as_ref().map(|Stored { id, content, is_deleted, is_exact }| {
-                    let mut value = json!({ "subject": subject, "version": version, "id": id });
-                    content.write_record(&mut value);
-                    if let Some(fields) = value.as_object_mut().filter(|_| content.schema_type == AVRO) {
-                        fields.shift_remove("schemaType");
-                    }
-                    value["deleted"] = (*is_deleted).into();
-                    if *is_exact {
-                        value[EXACT_FIELD] = true.into();
-                    }
-                    value
-                });
-                (json!({ "keytype": "SCHEMA", "subject": subject, "version": version, "magic": 1 }), value)
+                let Stored { id, content, is_deleted, is_exact } = stored.as_ref()?;
+                let mut value = json!({ "subject": subject, "version": version, "id": id });
+                content.write_record(&mut value);
+                if let Some(fields) = value.as_object_mut().filter(|_| content.schema_type == AVRO) {
+                    fields.shift_remove("schemaType");
+                }
+                value["deleted"] = (*is_deleted).into();
+                if *is_exact {
+                    value[EXACT_FIELD] = true.into();
+                }
+                Some(value)
             }
-            Record::Config { subject, settings } => {
-                (key("CONFIG", subject.as_deref()), settings.clone().map(|all| of_subject(subject, all)))
-            }
+            Record::Config { subject, settings } => settings.clone().map(|all| of_subject(subject, all)),
             Record::Mode { subject, mode } => {
-                let value =
-                    mode.as_deref().map(|mode| of_subject(subject, Map::from_iter([("mode".to_owned(), mode.into())])));
-                (key("MODE", subject.as_deref()), value)
+                mode.as_deref().map(|mode| of_subject(subject, Map::from_iter([("mode".to_owned(), mode.into())])))
             }
             Record::DeleteSubject { subject, version } => {
-                (key("DELETE_SUBJECT", Some(subject)), Some(json!({ "subject": subject, "version": version })))
+                version.map(|version| json!({ "subject": subject, "version": version }))
             }
             Record::Context { context, exists } => {
-                let context = names::shown(context);
-                let key = json!({ "keytype": "CONTEXT", "tenant": TENANT, "context": context, "magic": 0 });
-                (key, exists.then(|| json!({ "tenant": TENANT, "context": context })))
+                exists.then(|| json!({ "tenant": TENANT, "context": names::shown(context) }))
             }
             Record::HighestId { context, id } => {
-                let subject = format!("{context}{HIGHEST_ID_SUBJECT}");
-                let value = json!({ "subject": subject, "compatibilityLevel": "NONE", "highestId": id });
-                (key("CONFIG", Some(&subject)), Some(value))
+                Some(json!({ "subject": highest_id_subject(context), "compatibilityLevel": "NONE", "highestId": id }))
             }
-            Record::ClearSubject { .. } | Record::Foreign | Record::Unreadable { .. } => return None,
-        })
+            Record::Respelled { record, .. } => record.value(),
+            Record::ClearSubject { .. } | Record::Foreign | Record::Unreadable { .. } => None,
+        }
+    }
+}
+
+fn highest_id_subject(context: &str) -> String {
+    format!("{context}{HIGHEST_ID_SUBJECT}")
+}
+
+/// What the key of a record means, however it is spelled.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Key {
+    Schema(String, i32),
+    Config(Option<String>),
+    Mode(Option<String>),
+    DeleteSubject(String),
+    Context(String),
+}
+
+impl Key {
+    /// Returns Ottla's spelling.
+    pub(crate) fn encode(&self) -> Bytes {
+        let of_subject = |kind: &str, subject: Option<&str>| json!({ "keytype": kind, "subject": subject, "magic": 0 });
+        let key = match self {
+            Key::Schema(subject, version) => {
+                json!({ "keytype": "SCHEMA", "subject": subject, "version": version, "magic": 1 })
+            }
+            Key::Config(subject) => of_subject("CONFIG", subject.as_deref()),
+            Key::Mode(subject) => of_subject("MODE", subject.as_deref()),
+            Key::DeleteSubject(subject) => of_subject("DELETE_SUBJECT", Some(subject)),
+            Key::Context(context) => {
+                json!({ "keytype": "CONTEXT", "tenant": TENANT, "context": names::shown(context), "magic": 0 })
+            }
+        };
+        key.to_string().into()
+    }
+
+    pub(crate) fn tombstone(&self) -> Record {
+        match self.clone() {
+            Key::Schema(subject, version) => Record::Schema { subject, version, stored: None },
+            Key::Config(subject) => Record::Config { subject, settings: None },
+            Key::Mode(subject) => Record::Mode { subject, mode: None },
+            Key::DeleteSubject(subject) => Record::DeleteSubject { subject, version: None },
+            Key::Context(context) => Record::Context { context, exists: false },
+        }
     }
 }
 
 impl ottla_coordinator::entries::Record for Record {
     fn encode(&self) -> Result<(Bytes, Option<Bytes>), WireError> {
-        let (key, value) = self.key_and_value().unwrap_or_else(|| (json!({ "keytype": "NOOP", "magic": 0 }), None));
-        Ok((key.to_string().into(), value.map(|value| value.to_string().into())))
+        let key = match (self, self.key()) {
+            (Record::Respelled { key, .. }, _) => key.clone(),
+            (Record::HighestId { context, .. }, _) => Key::Config(Some(highest_id_subject(context))).encode(),
+            (_, Some(key)) => key.encode(),
+            (_, None) => json!({ "keytype": "NOOP", "magic": 0 }).to_string().into(),
+        };
+        Ok((key, self.value().map(|value| value.to_string().into())))
     }
 
     /// Any client may write to the topic, so a malformed record must not stop the registry from loading.
     fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Record, CoordinatorRecordError> {
         let json = |bytes: &[u8]| serde_json::from_slice::<Value>(bytes).unwrap_or_default();
-        Ok(Record::read(key, value).unwrap_or_else(|| Record::Unreadable {
+        let record = Record::read(key, value).unwrap_or_else(|| Record::Unreadable {
             context: json(key)["subject"].as_str().map_or(DEFAULT, names::context_of).to_owned(),
             id: value.and_then(|value| as_i32(&json(value)["id"])),
-        }))
+        });
+        Ok(match record.key() {
+            Some(own) if own.encode() != key => {
+                Record::Respelled { key: Bytes::copy_from_slice(key), record: record.into() }
+            }
+            _ => record,
+        })
     }
 
     fn owner(&self) -> String {
-        match self {
+        match self.meaning() {
             Record::Schema { subject, .. } | Record::DeleteSubject { subject, .. } => format!("subject {subject:?}"),
             _ => "the schema registry".to_owned(),
         }

@@ -14,7 +14,7 @@ use crate::records::{Record, Stored};
 use crate::request::{NORMALIZE_FIELD, Request, Route, Version};
 use crate::settings::IMPORT;
 use crate::state::State;
-use crate::{compatibility, retired, search, version_property};
+use crate::{compatibility, conflicts, retired, search, version_property};
 use ottla_config::strict::Strictness;
 use ottla_schema::protobuf::confluent::Normalization;
 use ottla_schema::{TEXT_BYTES_MAX, Work};
@@ -453,6 +453,8 @@ pub(crate) fn register(state: &State, request: &Request, subject: &str) -> Resul
         Content { metadata: sent.content.metadata.clone(), rules: sent.content.rules.clone(), ..Content::default() };
     let mut submitted = match sent.find_keeping_ids(state, subject, |sent| sent.find_registered(state, subject))? {
         Lookup::Found(version, stored) => {
+            // The producer would write more records whose schema is unknown.
+            conflicts::check(state, &stored.content.context, stored.id, None)?;
             return version_json(state, request, subject, version, stored).map(Decision::response);
         }
         Lookup::Missing(submitted) => *submitted,
@@ -544,15 +546,21 @@ fn new_context(state: &State, context: &str) -> Result<Option<Record>> {
 
 fn assign_id(state: &State, SubmittedSchema { content, id, .. }: &SubmittedSchema) -> Result<i32> {
     let Some(id) = *id else {
-        let mut in_context = state.of_guid(content.guid()).filter(|(_, it)| it.content.context == content.context);
-        let same = in_context.find(|(_, it)| *it.content == *content).map(|(_, it)| it.id);
+        let in_context = state.of_guid(content.guid()).filter(|(_, it)| it.content.context == content.context);
+        let mut tried = BTreeSet::new();
+        for (_, same) in in_context.filter(|(_, it)| *it.content == *content && tried.insert(it.id)) {
+            if conflicts::find(state, &content.context, same.id, None)?.is_none() {
+                return Ok(same.id);
+            }
+        }
         let highest = state.context(&content.context).highest_id;
-        return same
-            .or_else(|| retired::id_of(state, content))
+        return retired::id_of(state, content)
             .or(highest.max(retired::highest_id(&state.metadata, &content.context)).checked_add(1))
             .ok_or_else(|| Code::Store.says(format!("No id is left: the highest, {}, has been assigned", i32::MAX)));
     };
-    match state.of_id(&content.context, id).find(|(_, it)| *it.content != *content) {
+    let is_other = |it: &Stored| conflicts::is_same(state, &it.content, content) != Ok(true);
+    let current = state.of_id(&content.context, id).find(|(_, it)| *it.content != *content);
+    match current.or_else(|| state.overwritten(&content.context, id).find(|(_, it)| is_other(it))) {
         None => Ok(id),
         Some(((subject, version), _)) => Err(Code::NotPermitted
             .says(format!("The id {id} belongs to another schema, version {version} of the subject {subject}"))),

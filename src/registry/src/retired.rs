@@ -11,7 +11,7 @@ use crate::parsed::referenced;
 use crate::records::Record;
 use crate::request::{Aspect, Request, Route, SchemaKey, Version};
 use crate::state::{State, SubjectVersion};
-use crate::{names, reads};
+use crate::{conflicts, names, reads};
 use ottla_base::ids::Uuid;
 use ottla_coordinator::entries::Record as _;
 use ottla_metadata::MetadataImage;
@@ -115,7 +115,8 @@ pub(crate) fn id_of(state: &State, content: &Content) -> Option<i32> {
     let is_same = |name: &Name<'_>| {
         let old = name.state(&state.metadata);
         let mut versions = old.of_id(name.context, name.id);
-        versions.any(|(_, it)| *it.content == *content && texts(&it.content, &old) == texts(content, state))
+        conflicts::check(&old, name.context, name.id, None).is_ok()
+            && versions.any(|(_, it)| *it.content == *content && texts(&it.content, &old) == texts(content, state))
     };
     let is_free = |name: &Name<'_>| state.of_id(name.context, name.id).next().is_none();
     let candidates = Name::all(&state.metadata).filter(|name| name.guid == guid && name.context == content.context);

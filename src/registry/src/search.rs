@@ -9,7 +9,11 @@
 //!
 //! For an id with `subject=pay-value`, the order is that subject, then `pay-value` in the other contexts, then anywhere
 //! in the default context. A permanent deletion by another registry may have left no trace, and is then not detected.
+//!
+//! The request also fails if the subject or the context that matches has several schemas with the id. See [`conflicts`].
 
+use crate::conflicts;
+use crate::content::Content;
 use crate::errors::{Code, Result};
 use crate::names::{self, ANY, DEFAULT};
 use crate::parsed::referenced;
@@ -49,19 +53,27 @@ pub(crate) fn by_key<'a>(state: &'a State, key: &SchemaKey, subject: &str) -> Re
 }
 
 fn by_id<'a>(state: &'a State, id: i32, subject: &str) -> Result<Option<Found<'a>>> {
-    let in_subject = |subject: &str| state.id_in_subject(subject, id).map(Found::at);
-    let in_context = |context: &str| state.of_id(context, id).next().map(Found::at);
-    let (name, is_any) = match (subject.strip_prefix(ANY), names::split(subject), in_subject(subject)) {
+    let in_subject = |subject: &str| {
+        let checked = conflicts::check(state, names::context_of(subject), id, Some(subject));
+        checked.map(|()| state.id_in_subject(subject, id).map(Found::at))
+    };
+    let in_context = |context: &str| {
+        conflicts::check(state, context, id, None).map(|()| state.of_id(context, id).next().map(Found::at))
+    };
+    let in_any = |find: &dyn Fn(&str) -> Result<Option<Found<'a>>>| {
+        let all = state.contexts().filter_map(|context| find(context).transpose());
+        unambiguous(state, all.collect::<Result<Vec<_>>>()?.into_iter())
+    };
+    let (name, is_any) = match (subject.strip_prefix(ANY), names::split(subject), in_subject(subject)?) {
         (Some(name), ..) => (name, true),
-        (None, (context, ""), _) => return Ok(in_context(context)),
+        (None, (context, ""), _) => return in_context(context),
         (None, (DEFAULT, name), None) => (name, false),
         (None, _, found) => return Ok(found),
     };
-    let same_name = state.contexts().filter_map(|context| in_subject(&format!("{context}{name}")));
-    let found = match unambiguous(state, same_name)? {
-        None if is_any => unambiguous(state, state.contexts().filter_map(in_context))?,
+    let found = match in_any(&|context| in_subject(&format!("{context}{name}")))? {
+        None if is_any => in_any(&in_context)?,
         // A consumer names its own topic's subject, also for a record that was copied from another topic.
-        None => in_context(DEFAULT),
+        None => in_context(DEFAULT)?,
         found => found,
     };
     match found.as_ref().and_then(|found| Some((found, competing_context(state, found, name)?))) {
@@ -93,7 +105,8 @@ fn competing_context<'a>(state: &'a State, found: &Found<'_>, name: &str) -> Opt
             Some(_) if has_same_name => false,
             Some((_, other)) => {
                 let has_subject = state.versions(&format!("{context}{name}"), true).next().is_some();
-                (may_be_deleted || has_subject) && !is_same(state, other, found.stored)
+                let is_in_conflict = || conflicts::check(state, context, *id, None).is_err();
+                (may_be_deleted || has_subject) && (!is_same(state, other, found.stored) || is_in_conflict())
             }
         }
     });
@@ -162,10 +175,10 @@ fn unambiguous<'a>(state: &State, mut candidates: impl Iterator<Item = Found<'a>
 }
 
 fn is_same(state: &State, one: &Stored, other: &Stored) -> bool {
-    one.content == other.content && texts(state, one) == texts(state, other)
+    one.content == other.content && texts(state, &one.content) == texts(state, &other.content)
 }
 
 /// Returns the texts of a schema's transitive references.
-fn texts<'a>(state: &'a State, stored: &'a Stored) -> Option<Vec<&'a str>> {
-    Some(referenced(&stored.content, state).ok()?.iter().map(|it| it.text).collect())
+pub(crate) fn texts<'a>(state: &'a State, content: &'a Content) -> Option<Vec<&'a str>> {
+    Some(referenced(content, state).ok()?.iter().map(|it| it.text).collect())
 }

@@ -5,9 +5,10 @@
 use crate::content::Content;
 use crate::errors::{Result, no_subject, no_version};
 use crate::names::{self, ANY, DEFAULT, GLOBAL};
-use crate::records::{Record, Stored};
+use crate::records::{Key, Record, Stored};
 use crate::request::Version;
 use crate::settings::CompatibilityLevel;
+use crate::spellings::Spellings;
 use ottla_base::ids::Uuid;
 use ottla_base::json::values_in;
 use ottla_metadata::MetadataImage;
@@ -17,7 +18,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 /// The memory that a version or a setting is charged, in addition to its texts.
-const ENTRY_BYTES: usize = 500;
+pub(crate) const ENTRY_BYTES: usize = 500;
 
 pub(crate) type SubjectVersion = (Arc<str>, i32);
 
@@ -29,10 +30,13 @@ pub(crate) struct State {
     by_guid: BTreeSet<(Uuid, SubjectVersion)>,
     /// Pairs of a version and a version that refers to it.
     referrers: BTreeSet<(SubjectVersion, SubjectVersion)>,
+    /// The versions that a record with another id or content has replaced, without a tombstone between them.
+    overwritten: BTreeMap<SubjectVersion, Vec<Stored>>,
+    pub spellings: Spellings,
     /// The key is a subject or a context, and `None` for the default context.
     pub configs: BTreeMap<Option<String>, Map<String, Value>>,
     pub modes: BTreeMap<Option<String>, String>,
-    pub bytes: usize,
+    bytes: usize,
     pub default_level: CompatibilityLevel,
     /// The cluster metadata, which holds the retired schemas. Only a reset changes them, and it discards this state.
     pub metadata: Arc<MetadataImage>,
@@ -41,6 +45,9 @@ pub(crate) struct State {
 #[derive(Debug, Default)]
 pub(crate) struct Context {
     by_id: BTreeSet<(i32, SubjectVersion)>,
+    overwritten_by_id: BTreeSet<(i32, SubjectVersion)>,
+    /// The ids that have had different contents or an overwritten version. Only these can be in conflict.
+    pub suspect_ids: BTreeSet<i32>,
     pub highest_id: i32,
     /// The value of [`Record::HighestId`]: the highest id at the time of the last permanent deletion.
     pub highest_id_at_deletion: i32,
@@ -48,8 +55,14 @@ pub(crate) struct Context {
     pub has_record: bool,
 }
 
-static UNUSED: Context =
-    Context { by_id: BTreeSet::new(), highest_id: 0, highest_id_at_deletion: 0, has_record: false };
+static UNUSED: Context = Context {
+    by_id: BTreeSet::new(),
+    overwritten_by_id: BTreeSet::new(),
+    suspect_ids: BTreeSet::new(),
+    highest_id: 0,
+    highest_id_at_deletion: 0,
+    has_record: false,
+};
 
 fn lowest_subject_version() -> SubjectVersion {
     (Arc::from(""), i32::MIN)
@@ -63,7 +76,34 @@ fn setting_bytes(value: &Value) -> usize {
 
 impl State {
     pub(crate) fn replay(&mut self, record: Record) {
+        if (matches!(record, Record::Respelled { .. }) || !self.spellings.is_empty())
+            && let Some(key) = record.key()
+        {
+            let had_value = self.has_value(&key);
+            self.spellings.replay(key, &record, had_value);
+        }
+        self.apply(record);
+    }
+
+    fn has_value(&self, key: &Key) -> bool {
+        match key {
+            Key::Schema(subject, version) => self.at(subject, *version).is_some(),
+            Key::Config(subject) => self.configs.contains_key(subject),
+            Key::Mode(subject) => self.modes.contains_key(subject),
+            Key::Context(context) => self.context(context).has_record,
+            // A soft deletion changes the versions, and leaves nothing of its own.
+            Key::DeleteSubject(_) => false,
+        }
+    }
+
+    /// Estimates the memory of the state.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes + self.spellings.bytes
+    }
+
+    fn apply(&mut self, record: Record) {
         match record {
+            Record::Respelled { record, .. } => self.apply(*record),
             Record::Schema { subject, version, stored } => self.put(&subject, version, stored),
             Record::Config { subject, settings } => {
                 let size = |all: &Map<String, Value>| {
@@ -78,7 +118,7 @@ impl State {
                 self.bytes += mode.as_ref().map_or(0, |_| ENTRY_BYTES);
                 self.modes.extend(mode.map(|mode| (subject, mode)));
             }
-            Record::DeleteSubject { subject, version } => {
+            Record::DeleteSubject { subject, version: Some(version) } => {
                 let versions =
                     self.subjects.get_mut(subject.as_str()).into_iter().flat_map(|all| all.range_mut(..=version));
                 versions.for_each(|(_, stored)| stored.is_deleted = true);
@@ -86,7 +126,10 @@ impl State {
             Record::ClearSubject { subject } => {
                 let all = self.in_scope(subject.as_deref().unwrap_or(GLOBAL));
                 let deleted = all.filter(|(_, stored)| stored.is_deleted).map(|(place, _)| place);
-                Vec::from_iter(deleted).into_iter().for_each(|(subject, version)| self.put(&subject, version, None));
+                for (subject, version) in Vec::from_iter(deleted) {
+                    self.put(&subject, version, None);
+                    self.spellings.clear(Key::Schema(subject.to_string(), version));
+                }
             }
             Record::Context { context, exists } => self.context_mut(&context).has_record = exists,
             Record::HighestId { context, id } => {
@@ -98,7 +141,7 @@ impl State {
                 let context = self.context_mut(&context);
                 context.highest_id = context.highest_id.max(id);
             }
-            Record::Unreadable { id: None, .. } | Record::Foreign => {}
+            Record::DeleteSubject { version: None, .. } | Record::Unreadable { id: None, .. } | Record::Foreign => {}
         }
     }
 
@@ -113,24 +156,30 @@ impl State {
         let name =
             self.subjects.get_key_value(subject).map_or_else(|| Arc::from(subject), |(name, _)| Arc::clone(name));
         let place = (Arc::clone(&name), version);
-        let mut versions = self.subjects.remove(subject).unwrap_or_default();
         let context = names::context_of(subject);
         let referenced = |content: &Content| {
             let targets = content.references.iter().map(|it| (names::within(context, &it.subject).into(), it.version));
             Vec::<(SubjectVersion, SubjectVersion)>::from_iter(targets.map(|target| (target, place.clone())))
         };
-        if let Some(Stored { id, content, .. }) = versions.remove(&version) {
-            self.context_mut(context).by_id.remove(&(id, place.clone()));
+        if let Some(old) = self.subjects.get_mut(subject).and_then(|versions| versions.remove(&version)) {
+            let Stored { id, content, .. } = &old;
+            self.context_mut(context).by_id.remove(&(*id, place.clone()));
             content.guids().for_each(|guid| _ = self.by_guid.remove(&(guid, place.clone())));
-            referenced(&content).iter().for_each(|pair| _ = self.referrers.remove(pair));
+            referenced(content).iter().for_each(|pair| _ = self.referrers.remove(pair));
             self.bytes -= ENTRY_BYTES + subject.len() + content.bytes();
+            match &stored {
+                Some(new) if new.id == *id && new.content == *content => {}
+                Some(_) => self.keep_overwritten(&place, old),
+                None => self.forget_overwritten(&place),
+            }
         }
         if let Some(mut stored) = stored {
-            // Subjects with the same schema share its text.
-            if let Some((_, same)) =
-                self.of_id(context, stored.id).next().filter(|(_, it)| it.content == stored.content)
-            {
-                stored.content = Arc::clone(&same.content);
+            let holder = self.of_id(context, stored.id).next().map(|(_, it)| Arc::clone(&it.content));
+            match holder {
+                // Subjects with the same schema share its text.
+                Some(content) if content == stored.content => stored.content = content,
+                Some(_) => _ = self.context_mut(context).suspect_ids.insert(stored.id),
+                None => {}
             }
             let own = self.context_mut(context);
             own.by_id.insert((stored.id, place.clone()));
@@ -138,10 +187,24 @@ impl State {
             self.by_guid.extend(stored.content.guids().map(|guid| (guid, place.clone())));
             self.referrers.extend(referenced(&stored.content));
             self.bytes += ENTRY_BYTES + subject.len() + stored.content.bytes();
-            versions.insert(version, stored);
+            self.subjects.entry(name).or_default().insert(version, stored);
+        } else if self.versions(subject, true).next().is_none() {
+            self.subjects.remove(subject);
         }
-        if !versions.is_empty() {
-            self.subjects.insert(name, versions);
+    }
+
+    fn keep_overwritten(&mut self, place: &SubjectVersion, old: Stored) {
+        self.bytes += ENTRY_BYTES + old.content.bytes();
+        let context = self.context_mut(names::context_of(&place.0));
+        context.suspect_ids.insert(old.id);
+        context.overwritten_by_id.insert((old.id, place.clone()));
+        self.overwritten.entry(place.clone()).or_default().push(old);
+    }
+
+    fn forget_overwritten(&mut self, place: &SubjectVersion) {
+        for old in self.overwritten.remove(place).unwrap_or_default() {
+            self.bytes -= ENTRY_BYTES + old.content.bytes();
+            self.context_mut(names::context_of(&place.0)).overwritten_by_id.remove(&(old.id, place.clone()));
         }
     }
 
@@ -223,6 +286,14 @@ impl State {
         id: i32,
     ) -> impl Iterator<Item = (&'a SubjectVersion, &'a Stored)> + use<'a> {
         self.found(&self.context(context).by_id, id)
+    }
+
+    /// Returns the versions that had this id before they were overwritten.
+    pub(crate) fn overwritten(&self, context: &str, id: i32) -> impl Iterator<Item = (&SubjectVersion, &Stored)> {
+        let index = self.context(context).overwritten_by_id.range((id, lowest_subject_version())..);
+        index.take_while(move |(own, _)| *own == id).flat_map(move |(_, place)| {
+            self.overwritten.get(place).into_iter().flatten().filter(move |it| it.id == id).map(move |it| (place, it))
+        })
     }
 
     /// Returns the subject's oldest version with this id.

@@ -2,6 +2,7 @@
 //! rejected, and the log is compacted. The suite `schema-registry` checks the responses with real clients.
 
 mod confluent;
+mod other_writers;
 
 use crate::call::{Call, Reply};
 use crate::machine::{Registry, RegistryConfig};

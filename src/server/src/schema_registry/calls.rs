@@ -5,7 +5,7 @@
 //!   a node serves the committed ids from its own replica, because those never change.
 //! - A leader that may have been replaced counts as no leader. Its shard decides that, as for every coordinator.
 //! - A deletion is sent again only if it is certain that it was not carried out.
-//! - Nothing is written while another registry serves the topic: both would give the same next id.
+//! - No change is written while another registry serves the topic: both would give the same next id.
 //!
 //! Between nodes a call travels as HTTP's method, target and body, in Ottla's own API on broker listeners. So it has
 //! the TLS and authentication that brokers have anyway, and the leader needs no registry port.

@@ -11,6 +11,7 @@ use ottla_config::schema_validation::SubjectNameStrategy;
 use ottla_net::task::boxed;
 use ottla_net::time::{self, Instant};
 use ottla_registry::call::Call;
+use ottla_registry::errors::Code;
 use ottla_registry::validation::{SchemaId, record_names};
 use ottla_registry::{TOPIC, names};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -46,7 +47,8 @@ async fn look_up(node: Arc<Node>, question: Question, lookup: Lookup) {
     let asked = Instant::now();
     let verdict = match time::timeout(calls::TIME_MAX, ask_across_resets(&node, &question)).await {
         Ok(Ok(verdict)) => verdict,
-        Ok(Err(Unavailable(why))) => Verdict::Unavailable(shortened(&why)),
+        Ok(Err(Failure::Unavailable(why))) => Verdict::Unavailable(shortened(&why)),
+        Ok(Err(Failure::IdConflict(why))) => Verdict::Rejected(shortened(&why)),
         Err(_) => no_response(),
     };
     node.schema_verdicts.on_response(question, lookup, asked, verdict);
@@ -56,12 +58,16 @@ fn no_response() -> Verdict {
     Verdict::Unavailable(format!("the leader of {TOPIC} does not respond").into())
 }
 
-/// The reason why the registry is unavailable.
-struct Unavailable(String);
+/// Why the registry has not returned what was asked.
+enum Failure {
+    Unavailable(String),
+    /// The id has several schemas. The text names their subjects.
+    IdConflict(String),
+}
 
 /// An acceptance must not wait for a reset, because the reset waits for the validation of the seed's records. Any other
 /// result may come from a registry that is only partly restored, so the question is repeated after the reset.
-async fn ask_across_resets(node: &Arc<Node>, question: &Question) -> Result<Verdict, Unavailable> {
+async fn ask_across_resets(node: &Arc<Node>, question: &Question) -> Result<Verdict, Failure> {
     loop {
         let result = ask(node, question).await;
         let is_accepted = matches!(result, Ok(Verdict::Accepted));
@@ -72,7 +78,7 @@ async fn ask_across_resets(node: &Arc<Node>, question: &Question) -> Result<Verd
     }
 }
 
-async fn ask(node: &Arc<Node>, question: &Question) -> Result<Verdict, Unavailable> {
+async fn ask(node: &Arc<Node>, question: &Question) -> Result<Verdict, Failure> {
     let Question { topic, validation, field, schema, .. } = question;
     // The registry writes a context as the prefix of its subjects.
     let context = validation.context.as_ref().map(|name| format!(":{name}:")).unwrap_or_default();
@@ -90,7 +96,7 @@ async fn ask(node: &Arc<Node>, question: &Question) -> Result<Verdict, Unavailab
 }
 
 /// Returns the subject for which `subject` is an alias, or else `subject` itself.
-async fn unaliased(node: &Arc<Node>, subject: String) -> Result<String, Unavailable> {
+async fn unaliased(node: &Arc<Node>, subject: String) -> Result<String, Failure> {
     let config = get(node, format!("/config/{}", encoded(&subject))).await?;
     let alias = config["alias"].as_str().filter(|alias| !alias.is_empty());
     Ok(alias.map(|alias| names::within(names::context_of(&subject), alias)).unwrap_or(subject))
@@ -102,12 +108,12 @@ async fn record_subjects(
     schema: SchemaId,
     context: &str,
     prefix: &str,
-) -> Result<Vec<String>, Unavailable> {
+) -> Result<Vec<String>, Failure> {
     let response = get(node, format!("{}?subject={}&withReferenced=true", path(schema), encoded(context))).await?;
     let reading = move || ottla_base::work_memory::for_request(|| record_names(&response));
     let records = tokio::task::spawn_blocking(reading).await;
-    let records = records.map_err(|_| Unavailable("the node is shutting down".to_owned()))?;
-    let records = records.map_err(|denied| Unavailable(format!("the {schema} cannot be read: {denied}")))?;
+    let records = records.map_err(|_| Failure::Unavailable("the node is shutting down".to_owned()))?;
+    let records = records.map_err(|denied| Failure::Unavailable(format!("the {schema} cannot be read: {denied}")))?;
     Ok(records.iter().map(|name| format!("{context}{prefix}{name}")).collect())
 }
 
@@ -117,9 +123,14 @@ async fn compare(
     question: &Question,
     context: &str,
     accepted: &[String],
-) -> Result<Verdict, Unavailable> {
+) -> Result<Verdict, Failure> {
     let Question { field, schema, .. } = question;
-    let response = get(node, format!("{}/subjects?subject={}", path(*schema), encoded(context))).await?;
+    let subjects_in = |scope: &str| get(node, format!("{}/subjects?subject={}", path(*schema), encoded(scope)));
+    let response = match (subjects_in(context).await, accepted) {
+        // The topic's subject may have only one of the schemas.
+        (Err(Failure::IdConflict(_)), [subject]) => subjects_in(subject).await?,
+        (response, _) => response?,
+    };
     let registered: BTreeSet<&str> = response.as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     if accepted.iter().any(|subject| registered.contains(subject.as_str())) {
         return Ok(Verdict::Accepted);
@@ -144,12 +155,20 @@ fn path(schema: SchemaId) -> String {
 }
 
 /// Sends a GET call to the registry. Returns null if the resource does not exist or its name is invalid.
-async fn get(node: &Arc<Node>, target: String) -> Result<Value, Unavailable> {
+async fn get(node: &Arc<Node>, target: String) -> Result<Value, Failure> {
     let reply = calls::respond_at_once(node, &Call::get(target)).await;
     match reply.status {
         200 => Ok(reply.json()),
         404 | 422 => Ok(Value::Null),
-        _ => Err(Unavailable(reply.json()["message"].as_str().unwrap_or_default().to_owned())),
+        _ => {
+            let error = reply.json();
+            let why = error["message"].as_str().unwrap_or_default().to_owned();
+            Err(if error["error_code"] == Code::IdConflict as u32 {
+                Failure::IdConflict(why)
+            } else {
+                Failure::Unavailable(why)
+            })
+        }
     }
 }
 

@@ -13,11 +13,11 @@ use ottla_base::rng::Rng;
 use ottla_base::sync::Mutex;
 use ottla_coordinator::runtime::Shard;
 use ottla_metadata::MetadataImage;
-use ottla_metadata::audit::Entry;
 use ottla_metadata::notes::Note;
 use ottla_record::compression::Compression;
 use ottla_registry::call::Reply;
-use ottla_registry::machine::{Registry, RegistryConfig};
+use ottla_registry::conflicts;
+use ottla_registry::machine::{Registry, RegistryConfig, Report};
 use ottla_registry::request::Request;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -33,6 +33,7 @@ pub struct SchemaKind {
     is_wanted: AtomicBool,
     /// Held while the shard is compared with its log, so that two calls do not both load it.
     following: Mutex<()>,
+    logged_conflicts: Mutex<conflicts::Logged>,
     local_copy: Arc<tokio::sync::Mutex<Option<LocalCopy>>>,
 }
 
@@ -59,8 +60,16 @@ impl Kind for SchemaKind {
         Registry::new(self.config.clone()).with_metadata(Arc::clone(image))
     }
 
-    fn call(&self, _: i32, entry: Entry) {
-        audit::log(&entry);
+    fn call(&self, _: i32, report: Report) {
+        match report {
+            Report::Change(entry) => audit::log(&entry),
+            Report::Conflicts(all) => {
+                let warning = self.logged_conflicts.lock().warning(&all);
+                if let Some(warning) = warning {
+                    tracing::warn!("{warning}");
+                }
+            }
+        }
     }
 }
 
@@ -71,8 +80,13 @@ impl Schemas {
             write_timeout_ms: host.waits.schema_write.as_millis() as u64,
             load_buffer_bytes: LOAD_BUFFER_BYTES,
         };
-        let kind =
-            SchemaKind { config, is_wanted: is_wanted.into(), following: Mutex::default(), local_copy: Arc::default() };
+        let kind = SchemaKind {
+            config,
+            is_wanted: is_wanted.into(),
+            following: Mutex::default(),
+            logged_conflicts: Mutex::default(),
+            local_copy: Arc::default(),
+        };
         Shards::of(kind, host, log, rng)
     }
 

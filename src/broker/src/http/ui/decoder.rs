@@ -50,7 +50,7 @@ pub(super) struct Decoded {
 /// Why bytes that carry a known schema id cannot be decoded.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(super) enum DecodeError {
-    /// Several contexts have different schemas with this id. The text is the registry's.
+    /// Several contexts or subjects have different schemas with this id. The text is the registry's.
     #[error("{0}")]
     AmbiguousId(String),
     #[error(transparent)]
@@ -160,7 +160,8 @@ impl Decoder {
                 (self.registry, self.has_failed) = (None, true);
                 break;
             };
-            let is_schema = reply.status == 200 || reply.json()["error_code"] == Code::Ambiguous as u32;
+            let has_code = |code: Code| reply.json()["error_code"] == code as u32;
+            let is_schema = reply.status == 200 || has_code(Code::Ambiguous) || has_code(Code::IdConflict);
             let fits = reply.body.len() <= self.known_bytes_max;
             self.known_bytes += route.len() + if is_schema && fits { reply.body.len() } else { 0 };
             let reply = if fits { Ok(reply) } else { Err(DecodeError::LargeSchema(self.known_bytes_max)) };
