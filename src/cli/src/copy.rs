@@ -80,8 +80,8 @@ pub(crate) struct CopyArguments {
 
     /// Accept a copy without these parts.
     ///
-    /// WHAT is keys, open-transactions, deleted-records, schemas or groups. By default, the command fails if it cannot
-    /// copy everything, and names the value to use. Separate the values with commas, or repeat the option.
+    /// WHAT is topics, keys, open-transactions, deleted-records, schemas or groups. By default, the command fails if it
+    /// cannot copy everything, and names the value to use. Separate the values with commas, or repeat the option.
     #[arg(long, value_name = "WHAT", value_delimiter = ',', help_heading = "Selection")]
     allow_missing: Vec<Missing>,
 

@@ -66,7 +66,8 @@ def test_a_topic_that_may_be_compacted_is_sliced_only_on_request(stage):
 
 
 def test_a_missing_topic_or_group_fails_the_copy(stage):
-    stage.copy("--topic events|absent").fails("No topic matches --topic absent")
+    stage.copy("--topic events|absent").fails("No topic matches --topic absent.*--allow-missing topics")
+    says(stage.copy("--topic events|absent --allow-missing topics"), "No topic matches --topic absent")
     stage.copy("--topic events --group typo").fails("Group typo .*--allow-missing groups")
     says(stage.copy("--topic events --group typo --allow-missing groups"), "Group typo has no committed offsets")
 

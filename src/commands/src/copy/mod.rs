@@ -118,7 +118,7 @@ async fn copy(options: &Options, progress: &Progress) -> Result<()> {
     let (client, mut schemas) = connect(options).await?;
     let allowed = Allowed(&options.allow_missing);
     let source = Source { client: &client, rate: options.rate, progress, allowed };
-    let mut topics = plan::topics(&client, &options.topics).await?;
+    let mut topics = plan::topics(&client, &options.topics, allowed).await?;
     masking.as_mut().map_or(Ok(()), |it| it.plan(topics.iter().map(|topic| topic.name.as_str())))?;
     plan::select_partitions(&mut topics, &options.partitions)?;
     if let Some(schemas) = &mut schemas {

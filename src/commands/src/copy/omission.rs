@@ -10,6 +10,7 @@ use std::str::FromStr;
 /// A value of `--allow-missing`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Missing {
+    Topics,
     Keys,
     OpenTransactions,
     DeletedRecords,
@@ -18,10 +19,12 @@ pub enum Missing {
 }
 
 impl Missing {
-    const ALL: [Missing; 5] = [Self::Keys, Self::OpenTransactions, Self::DeletedRecords, Self::Schemas, Self::Groups];
+    const ALL: [Missing; 6] =
+        [Self::Topics, Self::Keys, Self::OpenTransactions, Self::DeletedRecords, Self::Schemas, Self::Groups];
 
     pub(super) fn name(self) -> &'static str {
         match self {
+            Self::Topics => "topics",
             Self::Keys => "keys",
             Self::OpenTransactions => "open-transactions",
             Self::DeletedRecords => "deleted-records",
@@ -62,6 +65,7 @@ impl Allowed<'_> {
 
 #[derive(Debug)]
 pub(super) enum Omission {
+    NoTopic { pattern: String },
     UnknownPolicy { topics: Vec<String> },
     OpenTransaction { places: Vec<String> },
     OldestDeleted { partition: TopicPartition, offset: i64, log_start: i64 },
@@ -74,6 +78,7 @@ pub(super) enum Omission {
 impl Omission {
     pub(super) fn kind(&self) -> Missing {
         match self {
+            Self::NoTopic { .. } => Missing::Topics,
             Self::UnknownPolicy { .. } => Missing::Keys,
             Self::OpenTransaction { .. } => Missing::OpenTransactions,
             Self::OldestDeleted { .. } => Missing::DeletedRecords,
@@ -87,6 +92,7 @@ impl Omission {
     /// How to get a complete copy.
     pub(super) fn remedy(&self) -> &'static str {
         match self {
+            Self::NoTopic { .. } => "Check its name, and the permission DESCRIBE on it",
             Self::UnknownPolicy { .. } => "Get that permission, or omit --last, --since and --until",
             Self::OpenTransaction { .. } => "Try again, or raise default.api.timeout.ms in --command-config",
             Self::OldestDeleted { .. } => "Try a higher --rate, or use --last or --since",
@@ -100,6 +106,7 @@ impl Omission {
 impl fmt::Display for Omission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::NoTopic { pattern } => write!(f, "No topic matches --topic {pattern}"),
             Self::UnknownPolicy { topics } => write!(
                 f,
                 "Without the permission DESCRIBE_CONFIGS, it is unknown whether topic {} is compacted. If it is, the \

@@ -3,6 +3,7 @@
 use super::cursor::Observed;
 use super::error::{CopyError, Result};
 use super::limits::PARTITIONS_MAX;
+use super::omission::{Allowed, Omission};
 use super::options::TopicPattern;
 use super::progress::note;
 use super::settings::SourceSettings;
@@ -62,11 +63,11 @@ impl Partition {
 }
 
 /// Returns the matching topics, sorted by name, without their offsets.
-pub(super) async fn topics(client: &Client, patterns: &[TopicPattern]) -> Result<Vec<Topic>> {
+pub(super) async fn topics(client: &Client, patterns: &[TopicPattern], allowed: Allowed<'_>) -> Result<Vec<Topic>> {
     // Before version 4, a Metadata request may create the topics that it names.
     let supported = client.call("listTopics", To::Any).versions(4..=i16::MAX).version_of(MetadataRequest::KEY).await;
     supported.map_err(|cause| Error::kafka("Cannot connect to the cluster").caused_by(cause))?;
-    let names = select(&client.list_topics().await?, patterns)?;
+    let names = select(&client.list_topics().await?, patterns, allowed)?;
     let resources = Vec::from_iter(names.iter().map(|name| Resource { kind: Kind::Topic, name: name.clone() }));
     let mut descriptions = client.describe_topics(&names).await?;
     let (mut topics, mut denied) = (Vec::new(), Vec::new());
@@ -153,8 +154,8 @@ pub(crate) async fn refresh(client: &Client, partitions: impl Iterator<Item = &m
     Ok(())
 }
 
-fn select(all: &[TopicListing], patterns: &[TopicPattern]) -> Result<Vec<String>> {
-    let (mut selected, mut skipped) = (BTreeSet::new(), BTreeSet::new());
+fn select(all: &[TopicListing], patterns: &[TopicPattern], allowed: Allowed<'_>) -> Result<Vec<String>> {
+    let (mut selected, mut skipped, mut unmatched) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
     // A topic that the user may not describe is invisible, which shows only if nothing else matches in its place.
     for pattern in patterns.iter().flat_map(TopicPattern::alternatives) {
         let text = &pattern.text;
@@ -173,7 +174,16 @@ fn select(all: &[TopicListing], patterns: &[TopicPattern]) -> Result<Vec<String>
                 outcome = Ok(());
             }
         }
-        outcome?;
+        match outcome {
+            Err(CopyError::NoMatch { pattern }) => unmatched.push(pattern),
+            other => other?,
+        }
+    }
+    for pattern in unmatched {
+        if selected.is_empty() {
+            return Err(CopyError::NoMatch { pattern });
+        }
+        allowed.accept(Omission::NoTopic { pattern })?;
     }
     let skipped = Vec::from_iter(skipped.difference(&selected));
     if !skipped.is_empty() {
@@ -193,22 +203,34 @@ mod tests {
     use super::*;
 
     fn selected(patterns: &[&str]) -> Result<Vec<String>> {
+        selected_with(patterns, Allowed::default())
+    }
+
+    fn selected_with(patterns: &[&str], allowed: Allowed<'_>) -> Result<Vec<String>> {
         let all = ["orders", "orders-dlq", "__consumer_offsets", "_schemas", "__mine"];
         let all = all.map(|name| TopicListing { name: name.to_owned(), id: Uuid::default(), internal: false });
-        select(&all, &Vec::from_iter(patterns.iter().map(|it| it.parse().unwrap())))
+        select(&all, &Vec::from_iter(patterns.iter().map(|it| it.parse().unwrap())), allowed)
     }
 
     #[test]
     fn patterns_match_entire_names_and_skip_internal_topics() {
         assert_eq!(selected(&[".*", "orders"]).unwrap(), ["orders", "orders-dlq"]);
         assert_eq!(selected(&["orders", "__mine"]).unwrap(), ["__mine", "orders"]);
-        assert!(matches!(selected(&["orders", "order"]), Err(CopyError::NoMatch { .. })));
+        assert!(matches!(selected(&["orders", "order"]), Err(CopyError::Incomplete(_))));
         assert!(matches!(selected(&["__consumer_offsets"]), Err(CopyError::OnlyInternal { .. })));
     }
 
     #[test]
+    fn a_missing_topic_can_be_allowed_if_another_matches() {
+        let topics = ["topics".parse().unwrap()];
+        assert_eq!(selected_with(&["users|orders"], Allowed(&topics)).unwrap(), ["orders"]);
+        assert!(matches!(selected_with(&["users|payments"], Allowed(&topics)), Err(CopyError::NoMatch { .. })));
+    }
+
+    #[test]
     fn each_alternative_must_match() {
-        assert!(matches!(selected(&["orders.*|users"]), Err(CopyError::NoMatch { pattern }) if pattern == "users"));
+        let message = selected(&["orders.*|users"]).unwrap_err().to_string();
+        assert!(message.contains("--topic users.") && message.contains("--allow-missing topics"), "{message}");
         for pattern in ["orders|orders-dlq|", "orders(|-dlq|-retry)", "(?i)x|ORDERS.*", "orders[^|]*"] {
             assert_eq!(selected(&[pattern]).unwrap(), ["orders", "orders-dlq"], "{pattern}");
         }
