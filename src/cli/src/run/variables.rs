@@ -21,18 +21,13 @@ const REGISTRY_VARIABLES: [&str; 3] = [
 const JSON_VARIABLE: &str = "SPRING_APPLICATION_JSON";
 
 const BOOTSTRAP_ENDINGS: [&str; 2] = ["BOOTSTRAPSERVER", "METADATABROKERLIST"];
-/// Other systems have brokers too, so these count only in a name that mentions Kafka.
-const BROKER_ENDINGS: [&str; 9] = [
-    "BROKER",
-    "BROKERLIST",
-    "BROKERURL",
-    "BROKERADDRESS",
-    "BOOTSTRAP",
-    "BOOTSTRAPURL",
-    "BOOTSTRAPADDRESS",
-    "KAFKASERVER",
-    "KAFKAURL",
-];
+/// Other systems have brokers too, so these and the next count only in a name that mentions Kafka.
+const BROKER_ENDINGS: [&str; 2] = ["BROKER", "BOOTSTRAP"];
+/// A name may also end with a broker and then its place, as `KAFKA_ADDR` and `KAFKA_BROKER_HOSTS` do.
+const BROKERS: [&str; 8] =
+    ["KAFKA", "REDPANDA", "BROKER", "BOOTSTRAP", "BOOTSTRAPSERVER", "KAFKASERVER", "KAFKASERVICE", "KAFKACLUSTER"];
+const PLACES: [&str; 9] = ["LIST", "URL", "URI", "ADDR", "ADDRESS", "ADDRESSES", "ENDPOINT", "SERVER", "SEEDS"];
+const HOSTS: [&str; 2] = ["HOST", "HOSTNAME"];
 const REGISTRY_ENDINGS: [&str; 4] =
     ["SCHEMAREGISTRYURL", "SCHEMAREGISTRYENDPOINT", "SCHEMAREGISTRYCLIENTENDPOINT", "APICURIOREGISTRYURL"];
 
@@ -89,14 +84,23 @@ impl Addresses<'_> {
     /// `name` is a variable or a property in any spelling, such as `Kafka__BootstrapServers` or `kafka.brokers[0]`.
     fn change_of(self, name: &str, value: &str) -> Option<Change> {
         let letters = String::from_iter(name.chars().filter(char::is_ascii_alphabetic)).to_ascii_uppercase();
-        let singular = letters.strip_suffix('S').unwrap_or(&letters);
-        let ends_with = |endings: &[&str]| endings.iter().any(|it| letters.ends_with(it) || singular.ends_with(it));
+        let ends_with = |endings: &[&str]| stems(&letters, endings).next().is_some();
         let mentions_kafka = letters.contains("KAFKA") || letters.contains("REDPANDA");
-        let is_address = !value.is_empty() && value.parse::<u32>().is_err() && value.parse::<bool>().is_err();
+        let is_of_broker = |places: &[&str]| {
+            mentions_kafka && stems(&letters, places).any(|stem| stems(stem, &BROKERS).next().is_some())
+        };
+        let is_number = value.parse::<u32>().is_ok();
+        let (host, port) = self.broker.split(',').next()?.rsplit_once(':')?;
         // `controller.quorum.bootstrap.servers` is a setting of brokers.
-        if !is_address || letters.contains("CONTROLLERQUORUM") {
+        if value.is_empty() || value.parse::<bool>().is_ok() || letters.contains("CONTROLLERQUORUM") {
             None
-        } else if ends_with(&BOOTSTRAP_ENDINGS) || mentions_kafka && ends_with(&BROKER_ENDINGS) {
+        } else if is_number {
+            is_of_broker(&["PORT"]).then(|| Change::Replace(port.to_owned()))
+        } else if is_of_broker(&HOSTS) {
+            // A host without a port is used together with a variable for the port.
+            Some(Change::Replace(if value.contains(':') { self.broker } else { host }.to_owned()))
+        } else if ends_with(&BOOTSTRAP_ENDINGS) || mentions_kafka && ends_with(&BROKER_ENDINGS) || is_of_broker(&PLACES)
+        {
             Some(Change::Replace(self.broker.to_owned()))
         } else {
             ends_with(&REGISTRY_ENDINGS)
@@ -113,6 +117,10 @@ impl Addresses<'_> {
                 fields.iter().filter_map(field).collect()
             }
             Value::Array(items) => items.iter().filter_map(|item| self.in_json(path, item)).collect(),
+            Value::Number(number) => match self.change_of(path, &number.to_string()) {
+                Some(Change::Replace(port)) => port.parse().map_or(port.into(), Value::Number),
+                _ => value.clone(),
+            },
             _ => match value.as_str().and_then(|text| self.change_of(path, text)) {
                 Some(Change::Replace(address)) => address.into(),
                 Some(Change::Remove) => return None,
@@ -133,6 +141,11 @@ impl Addresses<'_> {
         });
         changed.unwrap_or_else(|| word.to_owned())
     }
+}
+
+/// Returns what precedes each of `endings` that `letters` ends with, in the singular or the plural.
+fn stems<'a>(letters: &'a str, endings: &[&str]) -> impl Iterator<Item = &'a str> {
+    endings.iter().filter_map(|it| letters.strip_suffix(it).or_else(|| letters.strip_suffix('S')?.strip_suffix(it)))
 }
 
 #[cfg(test)]
@@ -159,11 +172,30 @@ mod tests {
             "KAFKA_PRODUCERS_DEFAULT_BOOTSTRAP_SERVERS",
             "CAMEL_COMPONENT_KAFKA_BROKERS",
             "KAFKA_BROKER",
+            "KAFKA_BROKER_LIST",
+            "KAFKA_BROKERS_URL",
+            "KAFKA_BROKER_HOSTS",
+            "KAFKA_HOSTS",
+            "KAFKA_ADDR",
+            "KAFKA_ADDRESS",
+            "APP_KAFKA_ADDRESSES",
+            "KAFKA_ENDPOINT",
+            "KAFKA_SERVERS",
+            "REDPANDA_URI",
             "Kafka__BootstrapServers",
             "kafka.bootstrap.servers",
         ] {
             assert_eq!(BOTH.change_of_variable(name, "shared:9092"), replaced("own:1"), "{name}");
         }
+    }
+
+    #[test]
+    fn a_separate_host_and_port_are_both_replaced() {
+        let cluster = Addresses { broker: "own:1,own:2", registry: None };
+        assert_eq!(cluster.change_of_variable("KAFKA_HOST", "shared"), replaced("own"));
+        assert_eq!(cluster.change_of_variable("KAFKA_BROKER_PORT", "9092"), replaced("1"));
+        let (json, expected) = (r#"{"kafka":{"host":"a","port":9}}"#, r#"{"kafka":{"host":"own","port":1}}"#);
+        assert_eq!(cluster.change_of_variable(JSON_VARIABLE, json), replaced(expected));
     }
 
     #[test]
@@ -186,6 +218,9 @@ mod tests {
             ("NPM_REGISTRY_URL", "https://packages"),
             ("KAFKA_CONNECT_URL", "http://connect"),
             ("KAFKA_NUM_BROKERS", "3"),
+            ("KAFKA_UI_HOST", "ui"),
+            ("KAFKA_JMX_PORT", "9999"),
+            ("MQTT_BROKER_HOST", "mqtt"),
             ("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", "controller:9093"),
             ("JAVA_TOOL_OPTIONS", "-Xmx1g  -Dkafka.group=a"),
             (JSON_VARIABLE, r#"{ "server": { "port": 1 } }"#),

@@ -17,9 +17,15 @@ import org.springframework.core.env.SystemEnvironmentPropertySource;
 final class InheritedAddresses {
     private static final List<String> SOURCES =
             List.of(StandardEnvironment.SYSTEM_ENVIRONMENT_PROPERTY_SOURCE_NAME, "spring.application.json");
-    private static final Pattern BROKER = Pattern.compile("(?!.*CONTROLLERQUORUM)"
-            + "(.*(BOOTSTRAPSERVER|METADATABROKERLIST)"
-            + "|(?=.*(KAFKA|REDPANDA)).*(BROKERLIST|(BROKER|BOOTSTRAP)(URL|ADDRESS)?|KAFKA(SERVER|URL)))S?");
+    private static final String OF_KAFKA = "(?!.*CONTROLLERQUORUM)(?=.*(KAFKA|REDPANDA)).*";
+    private static final String OF_BROKER =
+            OF_KAFKA + "(KAFKA(SERVER|SERVICE|CLUSTER)?|REDPANDA|BROKER|BOOTSTRAP(SERVER)?)S?";
+    private static final Pattern BROKER = Pattern.compile("("
+            + "(?!.*CONTROLLERQUORUM).*(BOOTSTRAPSERVER|METADATABROKERLIST)"
+            + "|" + OF_KAFKA + "(BROKER|BOOTSTRAP)"
+            + "|" + OF_BROKER + "(LIST|URL|URI|ADDR|ADDRESS|ADDRESSES|ENDPOINT|SERVER|SEEDS))S?");
+    private static final Pattern HOST = Pattern.compile(OF_BROKER + "HOST(NAME)?S?");
+    private static final Pattern PORT = Pattern.compile(OF_BROKER + "PORTS?");
     private static final Pattern REGISTRY =
             Pattern.compile(".*(SCHEMAREGISTRY(URL|(CLIENT)?ENDPOINT)|APICURIOREGISTRYURL)S?");
     private static final Pattern NO_ADDRESS = Pattern.compile("\\d*|true|false");
@@ -45,11 +51,19 @@ final class InheritedAddresses {
 
     private static Map<String, Object> replaced(Map<String, Object> inherited, String broker, String registry) {
         Map<String, Object> own = new LinkedHashMap<>();
+        String first = broker.split(",")[0];
+        int colon = first.lastIndexOf(':');
         inherited.forEach((name, value) -> {
             String letters = name.toUpperCase(Locale.ROOT).replaceAll("[^A-Z]", "");
-            boolean isAddress = !NO_ADDRESS.matcher(String.valueOf(value)).matches();
+            String text = String.valueOf(value);
+            boolean isAddress = !NO_ADDRESS.matcher(text).matches();
             if (isAddress && BROKER.matcher(letters).matches()) {
                 own.put(name, broker);
+            } else if (isAddress && HOST.matcher(letters).matches()) {
+                // A host without a port is used together with a variable for the port.
+                own.put(name, text.contains(":") ? broker : first.substring(0, colon));
+            } else if (text.matches("\\d+") && PORT.matcher(letters).matches()) {
+                own.put(name, first.substring(colon + 1));
             } else if (!isAddress || !REGISTRY.matcher(letters).matches()) {
                 own.put(name, value);
             } else if (registry != null) {
