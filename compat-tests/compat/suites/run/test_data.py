@@ -53,6 +53,26 @@ def test_a_node_with_a_file_starts_after_the_command_that_it_prints(job: Job) ->
         assert served(job, arguments, f"{WRITES}; {READS}", **variables) == "1\n2\n3\n"
 
 
+def test_a_node_with_roles_from_variables_starts_after_the_command_that_it_prints(job: Job) -> None:
+    pairs = (line.split("=") for line in f"{NODE}controller.quorum.voters=1@127.0.0.1:0".splitlines())
+    variables = {f"KAFKA_{key.upper().replace('.', '_')}": value for key, value in pairs}
+    refused = job.shell("ottla", **variables)
+    assert refused.returncode == 1 and not (job.path / "data").exists(), refused
+    [command] = re.findall("`(ottla format .*)`", refused.stderr)
+    formatted = job.shell(command)
+    assert formatted.returncode == 0, formatted
+    assert served(job, "", f"{WRITES}; {READS}", **variables) == "1\n2\n3\n"
+
+
+def test_a_node_with_roles_and_no_controller_listener_starts_with_the_cluster_id_that_it_prints(job: Job) -> None:
+    arguments = "--port 0 --override process.roles=broker,controller --override log.dirs=data"
+    refused = job.shell(f"ottla {arguments}")
+    assert refused.returncode == 1, refused
+    [cluster_id] = re.findall(r"once with CLUSTER_ID=([\w-]+)", refused.stderr)
+    served(job, arguments, WRITES, CLUSTER_ID=cluster_id)
+    assert served(job, arguments, READS) == "1\n2\n3\n"
+
+
 def test_formatting_again_keeps_the_cluster_id(job: Job) -> None:
     (job.path / "node").write_text(f"{NODE}controller.quorum.bootstrap.servers=127.0.0.1:0\n")
     command = "ottla format -c node --standalone"

@@ -34,7 +34,8 @@ pub(super) fn check_may_format(config: &NodeConfig, options: &Options, rng: &mut
     let is_dynamic = config.quorum.voters.is_empty();
     // Only `ottla format` can be given the initial voters of a dynamic quorum with several controllers.
     let needs_voters = config.roles.controller && is_dynamic && !is_quorum_of_one(config);
-    let is_new_by_default = options.properties.is_none() || options.ephemeral;
+    // An ephemeral directory is made by the node, so it is no mount point.
+    let is_new_by_default = options.ephemeral || (config.settings.is_development() && options.properties.is_none());
     if !needs_voters && (options.variable("CLUSTER_ID").is_some() || (is_new_by_default && is_sole_controller(config)))
     {
         return Ok(());
@@ -49,6 +50,9 @@ pub(super) fn check_may_format(config: &NodeConfig, options: &Options, rng: &mut
         )
     } else if !is_sole_controller(config) {
         format!("If it is new, or has a new disk, run {}, or set CLUSTER_ID=ID. {of_cluster}.", format("-t ID"))
+    } else if config.controller_listener_names.is_empty() {
+        // `ottla format --standalone` needs a controller listener.
+        format!("If it is new, start it once with CLUSTER_ID={}.", uuid_to_text(random_uuid(rng)))
     } else if is_dynamic {
         format!("If it is new, run {}.", format("--standalone"))
     } else {
