@@ -127,7 +127,7 @@ def a_leftover_is_a_warning_and_a_guard_is_never_passed_over() -> None:
     assert "have no effect: KAFKA_CFG_NUM_PARTITIONS" in log and "num.partitions=3" not in log
     for env, sentence in (
         ([*KRAFT, "KAFKA_CFG_AUTHORIZER_CLASS_NAME=x"], "rename it to KAFKA_AUTHORIZER_CLASS_NAME"),
-        ([*OPEN, "KAFKA_TLS_CLIENT_AUTH=required"], "no listener would use them: KAFKA_TLS_CLIENT_AUTH"),
+        ([*OPEN, "KAFKA_TLS_CLIENT_AUTH=required"], "no listener would use it"),
         (["KAFKA_CLIENT_USERS=alice"], "no listener would use them: KAFKA_CLIENT_USERS"),
         ([*OPEN, "ALLOW_PLAINTEXT_LISTENER=no"], "The listener CLIENT is PLAINTEXT"),
         (
@@ -140,7 +140,7 @@ def a_leftover_is_a_warning_and_a_guard_is_never_passed_over() -> None:
     expect_refusal(create(env=OPEN, options=own_file), "Set listeners and security in one place")
 
 
-def spare_variables_prevent_startup_even_where_clients_log_in() -> None:
+def spare_users_prevent_startup_unless_clients_log_in() -> None:
     spare = [
         "KAFKA_CFG_LISTENERS=CLIENT://:9092,INTERNAL://:9094,CONTROLLER://:9093,",
         "KAFKA_CFG_ADVERTISED_LISTENERS=CLIENT://localhost:9092,INTERNAL://localhost:9094",
@@ -149,7 +149,7 @@ def spare_variables_prevent_startup_even_where_clients_log_in() -> None:
         "KAFKA_INTER_BROKER_PASSWORD=two",
     ]
     absent_file = "KAFKA_OPTS=-Djava.security.auth.login.config=/opt/bitnami/kafka/config/kafka_jaas.conf"
-    for env in (spare[:3], [*spare[:3], absent_file]):
+    for env in (spare, [*spare[:3], absent_file]):
         node = start(env=[*SASL, *env])
         for user, password, is_let_in in (("shop", "one", True), ("shop", "two", False), ("node", "two", False)):
             assert with_login(node, f"{TOPICS} --list", "PLAIN", user, password) == is_let_in, (user, password)
@@ -160,7 +160,6 @@ def spare_variables_prevent_startup_even_where_clients_log_in() -> None:
     controller = ["KAFKA_CFG_PROCESS_ROLES=controller", "KAFKA_CFG_LISTENERS=CONTROLLER://:9093"]
     for env in (
         [*OPEN, *spare[-2:]],
-        [*SASL, *spare],
         [*SASL, *spare[:3], *only_nodes],
         [*controller, "KAFKA_CONTROLLER_USER=node", "KAFKA_CONTROLLER_PASSWORD=two"],
     ):
@@ -196,7 +195,7 @@ def a_single_node_needs_no_user_for_nodes() -> None:
 
 
 CASES = [
-    spare_variables_prevent_startup_even_where_clients_log_in,
+    spare_users_prevent_startup_unless_clients_log_in,
     a_single_node_needs_no_user_for_nodes,
     its_variables_paths_and_volume_work,
     users_and_certificates_guard_the_node,

@@ -117,18 +117,10 @@ def removed_address_settings_become_listeners() -> None:
 
 def several_brokers_do_not_silently_become_several_clusters() -> None:
     shell = create("sleep", "1000", env=[CONNECT]).shell
-    for sign in (
-        "KAFKA_BROKER_ID=2",
-        "BROKER_ID_COMMAND=true",
-        "KAFKA_ADVERTISED_HOST_NAME=kafka-2",
-        "KAFKA_ADVERTISED_HOST_NAME=kafka_b",
-        "KAFKA_BROKER_ID=2 KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1",
-        "KAFKA_DEFAULT_REPLICATION_FACTOR=3",
-        f"{CONNECT},localhost:2182",
-    ):
+    for sign in ("KAFKA_DEFAULT_REPLICATION_FACTOR=3", "KAFKA_MIN_INSYNC_REPLICAS=2"):
         assert "seems to have several brokers" in shell(f"! {sign} {CONFIGURE} 2>&1"), sign
     assert "must be 1, not 3" in shell(f"! KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092 {CONFIGURE} 2>&1")
-    for alone in ("KAFKA_ADVERTISED_HOST_NAME=kafka1", "KAFKA_BROKER_ID=2 OTTLA_SINGLE_BROKER=true"):
+    for alone in ("KAFKA_BROKER_ID=2", "KAFKA_MIN_INSYNC_REPLICAS=2 OTTLA_SINGLE_BROKER=true"):
         assert "ZooKeeper is not used" in shell(f"{alone} {CONFIGURE} 2>&1"), alone
 
 

@@ -4,7 +4,7 @@ use crate::build_info::VERSION;
 use crate::configuration::Configuration;
 use crate::serve::NodeArguments;
 use crate::{
-    accept_loss, balance, can_stop, cluster, completions, copy, doctor, janitor, recover_quorum, restore, run,
+    accept_loss, balance, can_stop, cluster, completions, copy, doctor, image, janitor, recover_quorum, restore, run,
     schema_registry, scripts, strimzi, undelete,
 };
 use clap::{Args, Parser, Subcommand};
@@ -101,6 +101,9 @@ pub(crate) enum Command {
     /// Run a node in a Strimzi pod, for the image's /opt/kafka/kafka_run.sh.
     #[command(hide = true)]
     Strimzi(strimzi::PodArguments),
+    /// Carry out a step of the image's startup scripts.
+    #[command(hide = true)]
+    Entrypoint(image::entrypoint::EntrypointArguments),
     /// Remove a killed ephemeral node's directory when standard input ends, for the test packages.
     #[command(hide = true)]
     Janitor(janitor::JanitorArguments),

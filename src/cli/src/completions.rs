@@ -70,7 +70,7 @@ mod tests {
             for word in scripts::names().chain(["doctor", "resume", "stall-timeout", "stop-with-stdin"]) {
                 assert!(script.contains(word), "{shell} is missing {word}");
             }
-            for word in ["janitor", "strimzi", "ephemeral-id", "admin-peer"] {
+            for word in ["janitor", "strimzi", "claim-zookeeper", "ephemeral-id", "admin-peer"] {
                 assert!(!script.contains(word), "{shell} offers {word}");
             }
         }

@@ -68,6 +68,7 @@ fn main() -> ExitCode {
         Some(Command::Tools(given)) => scripts::tools(&given),
         Some(Command::SchemaRegistry(given)) => schema_registry::run(&given),
         Some(Command::Strimzi(given)) => strimzi::run(given),
+        Some(Command::Entrypoint(given)) => image::entrypoint::run(&given),
         Some(Command::Janitor(given)) => janitor::run(&given),
         Some(Command::Run(given)) => run::run(given),
         Some(Command::Cluster(given)) => cluster::run(given),

@@ -143,7 +143,7 @@ pub struct Settings {
     /// Whether [`DEVELOPMENT_VARIABLE`] is true.
     is_declared_development: bool,
     /// Variables that begin with `KAFKA_` and name no key.
-    unread_variables: Vec<String>,
+    unread_variables: Vec<(String, Setting)>,
     /// Keys that the file sets twice, each with the place of the value that is overridden.
     superseded: Vec<(String, Origin)>,
     /// A hint that the file sets nothing, so it may be the wrong one.
@@ -201,7 +201,11 @@ impl Settings {
             match environment_setting(&name) {
                 Some(key) => settings.supersede(&key, &value, Origin::Environment(name)),
                 None if name == DEVELOPMENT_VARIABLE => settings.is_declared_development = parse_switch(&name, &value)?,
-                None if name.starts_with("KAFKA_") => settings.unread_variables.push(name),
+                None if name.starts_with("KAFKA_") => {
+                    settings
+                        .unread_variables
+                        .push((name.clone(), Setting { value, origin: Origin::Environment(name) }));
+                }
                 None => {}
             }
         }
@@ -223,7 +227,7 @@ impl Settings {
     /// Whether this is a development node, which is one that nobody gave its roles.
     ///
     /// Somebody may run a real service on such a node, so only short waits, the delay of markers, a single node's
-    /// replication factors and the keeping of deleted topics may depend on this.
+    /// replication factors, the keeping of deleted topics and the formatting of empty directories may depend on this.
     pub fn is_development(&self) -> bool {
         self.is_declared_development || self.origin("process.roles") == &Origin::Sample
     }
@@ -310,8 +314,8 @@ impl Settings {
     }
 
     /// Variables that begin with `KAFKA_` and name no key.
-    pub(crate) fn unread_variables(&self) -> impl Iterator<Item = &str> {
-        self.unread_variables.iter().map(String::as_str)
+    pub(crate) fn unread_variables(&self) -> impl Iterator<Item = (&str, &Setting)> {
+        self.unread_variables.iter().map(|(name, setting)| (name.as_str(), setting))
     }
 
     fn read_file(&mut self, path: PathBuf, bytes: &[u8]) -> Result<(), ConfigError> {
@@ -330,7 +334,7 @@ impl Settings {
     ///
     /// Setting a key also removes the built-in values that would conflict with it. For example, `listeners` removes the
     /// built-in advertised address, and `log.dir` removes the built-in `log.dirs`, which would take precedence.
-    fn supersede(&mut self, key: &str, value: &str, origin: Origin) {
+    pub(super) fn supersede(&mut self, key: &str, value: &str, origin: Origin) {
         let is_optional_class = |def: &ConfigDef| def.ty == Type::Class && def.default == def::Default::Null;
         if value.trim().is_empty() && table::find(Scope::Broker, key).is_some_and(is_optional_class) {
             self.remove(key);

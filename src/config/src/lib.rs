@@ -6,7 +6,8 @@
 //!   [`secrets`] says whose values are hidden.
 //! - Values: [`value`] (parsing and validation with Kafka's texts), [`values`] (every key's parsed value), [`keys`]
 //!   (keys as constants), [`listeners`], `releases` (the topic settings of older releases), [`topic`], [`group`].
-//! - Sources: [`properties`] (the form of files), [`layers`] (file, environment, overrides), [`providers`].
+//! - Sources: [`properties`] (the form of files), [`layers`] (file, environment, overrides), [`providers`],
+//!   [`unapplied`] (whether a setting that the node ignores matters).
 //! - A node: [`broker_config`] (its typed configuration), `memory` (the sizes of its budgets),
 //!   `validate` (rules over several settings), `parse`, `unsupported`
 //!   (settings that prevent startup), [`notices`] (startup warnings), [`explain`] (`ottla config`), `first_file` (what
@@ -54,6 +55,7 @@ pub mod table;
 #[cfg(test)]
 mod tests;
 pub mod topic;
+pub mod unapplied;
 mod unsupported;
 mod validate;
 pub mod value;

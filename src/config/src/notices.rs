@@ -121,7 +121,7 @@ fn variables(settings: &Settings) -> Vec<Notice> {
     ];
     let mut notices = Vec::new();
     let (mut of_another_image, mut others) = (Vec::new(), Vec::new());
-    for name in settings.unread_variables().filter(|name| !DECLARING.contains(name)) {
+    for (name, _) in settings.unread_variables().filter(|(name, _)| !DECLARING.contains(name)) {
         let key = name.strip_prefix("KAFKA_").unwrap_or(name);
         if name.starts_with(BITNAMI_PREFIX) {
             of_another_image.push(name);

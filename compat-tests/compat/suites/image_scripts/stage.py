@@ -22,7 +22,12 @@ KRAFT = [
     "KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:9093",
 ]
 BITNAMI = [variable.replace("KAFKA_", "KAFKA_CFG_") for variable in KRAFT]
-ZOOKEEPER = ["KAFKA_ZOOKEEPER_CONNECT=zookeeper:2181", "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1"]
+# With the last variable, the broker does not look for that ZooKeeper.
+ZOOKEEPER = [
+    "KAFKA_ZOOKEEPER_CONNECT=zookeeper:2181",
+    "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1",
+    "OTTLA_SINGLE_BROKER=true",
+]
 
 SOURCE = cache.ROOT / "src" / "packages" / "image"
 IMAGE_PATH = re.compile(
@@ -72,7 +77,8 @@ class Container:
         self.path("/usr/bin/kafka-storage").symlink_to(binary)
         # Like `kafka-server-start`, it must not see the KAFKA_* variables.
         self.program("/usr/lib/ottla/java", f'unset "${{!KAFKA_@}}"; exec {shlex.quote(str(binary))} config "$1"')
-        self.program("/usr/bin/ottla", 'echo "ottla $*"')
+        steps = f'[[ $1 != entrypoint ]] || exec {shlex.quote(str(binary))} "$@"'
+        self.program("/usr/bin/ottla", f'{steps}; echo "ottla $*"')
         self.program("/usr/bin/hostname", f"echo {OWN_ADDRESS}")
         self.resolve_names_to()
 
@@ -102,20 +108,24 @@ class Container:
             table.write(f"2 1 8:1 /volume {self.path(path)} rw - ext4 /dev/sda1 rw\n")
 
     def run(self, *variables: str, command: str = APACHE) -> Startup:
+        with self.start(*variables, command=command) as process:
+            output, _ = process.communicate()
+        return Startup(process.returncode, output.replace(str(self.root), ""))
+
+    def start(self, *variables: str, command: str = APACHE) -> subprocess.Popen[str]:
         environment = {
             "PATH": f"{self.root}/usr/bin:/usr/bin:/bin",
             "HOSTNAME": "0a1b2c3d4e5f",
             "OTTLA_READY_FILE": f"{self.root}/dev/shm/ottla.ready",
             **dict(self.relocated(variable).split("=", 1) for variable in variables),
         }
-        done = subprocess.run(
+        return subprocess.Popen(
             ["/bin/bash", "-ec", self.relocated(command)],
             env=environment,
             cwd=self.root,
-            input="",
+            stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
-            check=False,
+            process_group=0,
         )
-        return Startup(done.returncode, done.stdout.replace(str(self.root), ""))

@@ -5,6 +5,7 @@ from compat.runner import Case
 from .stage import APACHE, BITNAMI, CONFLUENT, KRAFT, OWN_ADDRESS, ZOOKEEPER, Container
 
 SEVERAL = "seems to have several brokers"
+UNDECIDED = "OTTLA_SINGLE_BROKER="
 DELAY = "group.initial.rebalance.delay.ms"
 REPLICAS = [f"{topic}.replication.factor" for topic in ("offsets.topic", "transaction.state.log")]
 ROLES = "KAFKA_PROCESS_ROLES=broker,controller"
@@ -14,42 +15,21 @@ def named(host: str) -> str:
     return f"KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://{host}:9092"
 
 
-def test_a_second_broker_with_zookeeper_does_not_start(case: Case) -> None:
+def test_settings_that_need_several_brokers_prevent_startup_with_zookeeper(case: Case) -> None:
     container = Container(case)
-    for sign in (
-        ["KAFKA_BROKER_ID=2"],
-        ["KAFKA_BROKER_ID=0", named("kafka-0")],
-        ["KAFKA_BROKER_ID=0", named("kafka1")],
-        ["KAFKA_BROKER_ID=1", named("kafka2")],
-        ["HOSTNAME=kafka-0"],
-        ["BROKER_ID_COMMAND=echo 1"],
-        ["KAFKA_MIN_INSYNC_REPLICAS=2"],
-        ["KAFKA_ZOOKEEPER_CONNECT=zoo1:2181,zoo2:2181"],
-    ):
-        container.run(*ZOOKEEPER, *sign).expect_rejection(SEVERAL)
-    container.run("KAFKA_CFG_ZOOKEEPER_CONNECT=zookeeper:2181", "KAFKA_CFG_BROKER_ID=2").expect_rejection(SEVERAL)
-    container.write("/mnt/shared/config/server.properties", "broker.id=2")
-    container.run(*ZOOKEEPER, command=CONFLUENT).expect_rejection(SEVERAL)
+    for sign in ("KAFKA_MIN_INSYNC_REPLICAS=2", "KAFKA_DEFAULT_REPLICATION_FACTOR=3"):
+        container.run(*ZOOKEEPER, UNDECIDED, sign).expect_rejection(SEVERAL)
+        container.run(*ZOOKEEPER, sign).expect_success()
 
 
 def test_a_scaled_service_with_zookeeper_does_not_start(case: Case) -> None:
-    container = Container(case)
+    container, configure = Container(case), "/etc/confluent/docker/configure"
+    variables = [*ZOOKEEPER, UNDECIDED, named("kafka")]
     container.resolve_names_to(OWN_ADDRESS, "192.0.2.2")
-    container.run(*ZOOKEEPER, named("kafka")).expect_rejection("another container is also named kafka")
+    container.run(*variables, command=configure).expect_rejection("another container is also named kafka")
     for addresses in ([OWN_ADDRESS], ["192.0.2.2", "192.0.2.3"]):
         container.resolve_names_to(*addresses)
-        container.run(*ZOOKEEPER, named("kafka")).expect_success()
-
-
-def test_a_single_broker_with_zookeeper_starts(case: Case) -> None:
-    for variables, node_id in (
-        ([named("kafka")], "1001"),
-        (["KAFKA_BROKER_ID=0", named("kafka")], "0"),
-        (["KAFKA_BROKER_ID=1", named("kafka0")], "1"),
-        (["KAFKA_BROKER_ID=1", named("kafka1"), "KAFKA_ZOOKEEPER_CONNECT=zoo1:2181,zoo2:2181"], "1"),
-        (["KAFKA_BROKER_ID=2", "OTTLA_SINGLE_BROKER=true"], "2"),
-    ):
-        assert Container(case).run(*ZOOKEEPER, *variables).setting("node.id") == node_id
+        container.run(*variables, command=configure).expect_success()
 
 
 def test_only_a_node_without_given_roles_has_no_rebalance_delay(case: Case) -> None:

@@ -18,6 +18,7 @@ SASL = [
     "KAFKA_SASL_ENABLED_MECHANISMS=PLAIN",
     "KAFKA_SASL_MECHANISM_INTER_BROKER_PROTOCOL=PLAIN",
 ]
+ACLS = "KAFKA_AUTHORIZER_CLASS_NAME=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 USERS = ["KAFKA_CLIENT_USERS=shop", "KAFKA_CLIENT_PASSWORDS=secret"]
 
 
@@ -50,10 +51,11 @@ def test_only_lines_that_protect_access_or_data_count(case: Case) -> None:
     container, file = Container(case), "/etc/kafka/server.properties"
     for line in (
         "listeners=A://:9092,\\\n  SSL://:9093",
-        "listener.security.protocol.map: A:SSL,SSL:SSL",
+        "listener.security.protocol.map: PLAINTEXT:SSL,SSL:SSL",
         "authorizer.class.name = kafka.security.authorizer.AclAuthorizer\r\n",
         "log.retention.hours=-1",
-        "log.retention.bytes=-1",
+        "log.retention.bytes=1000",
+        "log.dir=/data",
         "log.dirs=/data",
     ):
         container.write(file, line)
@@ -112,7 +114,7 @@ def test_the_unmarked_file_of_an_earlier_release_allows_another_password(case: C
     for value in (f"{PLAIN} ", PLAIN.replace("secret", "changed")):
         container.write(WRITTEN, unmarked)
         container.run(*KRAFT, *SASL, f"{login}={value}").expect_success()
-    for text in ("listeners=SASL_SSL://:9092", "log.retention.bytes=-1", "ssl.client.auth=required"):
+    for text in ("listeners=SASL_SSL://:9092", "log.retention.bytes=1000", "ssl.client.auth=required"):
         container.write(WRITTEN, text)
         container.run(*KRAFT, "KAFKA_SSL_CLIENT_AUTH=").expect_rejection(f"{WRITTEN} is not read")
         assert container.path(WRITTEN).read_text() == text
@@ -148,16 +150,42 @@ def test_variables_that_are_not_applied_prevent_startup(case: Case) -> None:
         ([*KRAFT, "KAFKA_SSL_KEYSTORE_FILENAME=store"], "every listener is PLAINTEXT"),
         ([*ZOOKEEPER, "KAFKA_SSL_CLIENT_AUTH=required"], "every listener is PLAINTEXT"),
         (["OTTLA_SCHEMA_REGISTRY=8081", "SCHEMA_REGISTRY_AUTHENTICATION_METHOD=BASIC"], "registry does not read it"),
-        ([*BITNAMI, "KAFKA_CFG_SUPER_USERS=User:a", "KAFKA_SUPER_USERS=User:b"], "would override it"),
+        ([*BITNAMI, ACLS, "KAFKA_CFG_SUPER_USERS=User:a", "KAFKA_SUPER_USERS=User:b"], "would override it"),
         ([*BITNAMI, "ALLOW_PLAINTEXT_LISTENER=no"], "The listener PLAINTEXT is PLAINTEXT"),
-        ([*BITNAMI, *SASL, *USERS, "KAFKA_TLS_TYPE=PEM"], "no listener would use them: KAFKA_TLS_TYPE"),
-        ([*BITNAMI, *SASL, *USERS, "KAFKA_CONTROLLER_USER=a"], "no listener would use them: KAFKA_CONTROLLER_USER"),
+        ([*BITNAMI, "KAFKA_TLS_CLIENT_AUTH=required"], "no listener would use it"),
+        ([*BITNAMI, "KAFKA_INTER_BROKER_USER=a"], "no listener would use them: KAFKA_INTER_BROKER_USER"),
     ):
         startup = container.run(*variables)
         startup.expect_rejection(text)
         assert "secret" not in startup.output
     container.run(*USERS, command=REDPANDA).expect_rejection("KAFKA_CLIENT_USERS is Bitnami's")
-    container.run(*KRAFT, "KAFKA_TLS_ENABLED=false", "REDPANDA_ENABLE_SASL=false").expect_success()
+
+
+def test_a_setting_that_would_change_nothing_does_not_prevent_startup(case: Case) -> None:
+    leftovers = [
+        "KAFKA_CFG_LOG_RETENTION_HOURS=168",
+        "KAFKA_CFG_LOG_CLEANUP_POLICY=delete",
+        "KAFKA_CFG_ALLOW_EVERYONE_IF_NO_ACL_FOUND=false",
+        "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL",
+        "KAFKA_CFG_AUTHORIZER_CLASS_NAME=",
+    ]
+    clients_log_in = [
+        "KAFKA_CFG_LISTENERS=CLIENT://:9094,PLAINTEXT://:9092,CONTROLLER://:9093",
+        "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CLIENT:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+        *USERS,
+    ]
+    for variables in (
+        [*KRAFT, *leftovers],
+        [*KRAFT, ACLS, *leftovers],
+        [*KRAFT, "KAFKA_TLS_PORT=tcp://192.0.2.1:9093", "KAFKA_TLS_CLIENT_AUTH=none", "REDPANDA_ENABLE_SASL=false"],
+        ["KAFKA_TLS_ENABLED=false"],
+        [*BITNAMI, "KAFKA_TLS_CLIENT_AUTH=none", "KAFKA_TLS_TYPE=JKS"],
+        [*BITNAMI, "KAFKA_CFG_SUPER_USERS=User:a", "KAFKA_SUPER_USERS=User:b"],
+        [*BITNAMI, *clients_log_in, "KAFKA_INTER_BROKER_USER=a", "KAFKA_INTER_BROKER_PASSWORD=b"],
+    ):
+        container = Container(case)
+        container.write("/etc/kafka/server.properties", "log.retention.hours = 168\nssl.client.auth: none\n")
+        assert container.run(*variables).setting("log.retention.hours") == "168", variables
 
 
 def test_redpandas_files_prevent_the_startup_of_kafka(case: Case) -> None:
@@ -203,7 +231,8 @@ def test_a_controller_may_share_the_variables_of_its_brokers(case: Case) -> None
         *USERS,
     ]
     Container(case).run(*controller).expect_success()
-    Container(case).run(*controller, "KAFKA_CONTROLLER_USER=a").expect_rejection("use them: KAFKA_CONTROLLER_USER")
+    startup = Container(case).run(*controller, "KAFKA_CONTROLLER_USER=a")
+    assert startup.exit_code == 0 and "KAFKA_CONTROLLER_USER has no effect" in startup.output, startup.output
 
 
 def test_zookeeper_mode_keeps_the_listeners_of_a_mounted_file(case: Case) -> None:

@@ -3,15 +3,18 @@
 //! Outside the image nothing here applies, so the tools behave as Kafka 4.4's do.
 
 mod bootstrap;
+mod claim;
+pub(crate) mod entrypoint;
 pub(crate) mod legacy_flags;
 pub(crate) mod rpk;
+mod unapplied;
 mod zookeeper;
 
 use ottla_os::process::RUNS_IN_IMAGE;
 
 /// Returns whether `command` is an entry point of the image that cannot work on this system.
 pub(crate) fn is_unavailable(command: &str) -> bool {
-    !RUNS_IN_IMAGE && ["rpk", "strimzi"].contains(&command)
+    !RUNS_IN_IMAGE && ["entrypoint", "rpk", "strimzi"].contains(&command)
 }
 
 /// Returns whether this process runs in the image.

@@ -1,4 +1,4 @@
-//! Finds the broker that a tool's `--zookeeper` option refers to. ZooKeeper itself is never contacted.
+//! Finds the broker that a tool's `--zookeeper` option refers to. The tools never contact ZooKeeper.
 //!
 //! Most such commands run in an init container that has no broker. There the address comes from an earlier
 //! `cub kafka-ready`, or from the naming convention of compose files: `zookeeper-a` belongs to `kafka-a`.
@@ -121,13 +121,13 @@ fn may_belong(connect: &str, broker: &str, is_destructive: bool) -> bool {
 }
 
 /// Returns the host and port of each server in a ZooKeeper connection string, or `None` for an invalid one.
-fn servers(connect: &str) -> impl Iterator<Item = Option<(String, u16)>> {
+pub(super) fn servers(connect: &str) -> impl Iterator<Item = Option<(String, u16)>> {
     let list = connect.split_once('/').map_or(connect, |(list, _)| list);
     list.split(',')
         .map(|server| host_with_optional_port(server.trim()).map(|(host, port)| (host, port.unwrap_or(ZOOKEEPER_PORT))))
 }
 
-fn chroot(connect: &str) -> &str {
+pub(super) fn chroot(connect: &str) -> &str {
     connect.split_once('/').map_or("", |(_, path)| path.trim_end_matches('/'))
 }
 

@@ -1,13 +1,16 @@
 //! Rejects a security setting that was given but would not be applied, so that the node would run less protected than
 //! its operator believes. Kafka only warns about these mistakes, or says nothing.
 //!
+//! This file finds the setting that was meant, and `unapplied` decides whether it would change anything.
+//!
 //! Invariant: a setting that is also given under its right name is applied, so its leftovers prevent no startup.
 
 use super::{BITNAMI_PREFIX, place, suggested_setting};
 use crate::broker_config::BrokerConfig;
-use crate::layers::{self, Origin, Setting};
+use crate::layers::{self, Origin};
 use crate::listeners::Endpoint;
 use crate::providers;
+use crate::unapplied::{Risk, bitnami_setting};
 use crate::value::ConfigError;
 use strsim::osa_distance;
 
@@ -26,7 +29,7 @@ const PROTECTIONS: [&str; 12] = [
     "ssl.truststore.certificates",
     "ssl.truststore.location",
 ];
-/// The settings that are protections if their value names a secured protocol.
+/// The settings that select the protocols of listeners.
 const PROTOCOLS: [&str; 3] = ["listener.security.protocol.map", "listeners", "security.inter.broker.protocol"];
 /// This setting is read only with a listener and a mechanism.
 const CALLBACK_HANDLER: &str = "sasl.server.callback.handler.class";
@@ -35,15 +38,12 @@ const MECHANISMS: [&str; 5] = ["gssapi", "oauthbearer", "plain", "scram-sha-256"
 impl BrokerConfig {
     pub(crate) fn check_protections(&self) -> Result<(), ConfigError> {
         let is_missing = |key: &String| matches!(self.settings.origin(key), Origin::Default | Origin::Sample);
-        let unapplied = |what: String, key: String| {
-            ConfigError(format!(
-                "{what} is not applied, so the node would run without that protection. Set {key} instead, or remove it"
-            ))
-        };
+        let (mut places, mut ignored) = (Vec::new(), Vec::new());
         // Dynamic values are checked when they are set.
         for (name, setting) in self.settings.iter().filter(|(_, setting)| setting.origin != Origin::Dynamic) {
-            if let Some(key) = self.intended_protection(name, setting).filter(is_missing) {
-                return Err(unapplied(place(&visible(name), &setting.origin), key));
+            if let Some(key) = self.intended_protection(name).filter(is_missing) {
+                places.push(place(&visible(name), &setting.origin));
+                ignored.push((key, setting.clone()));
             }
             if self.has_placeholder_as_secret(name, &setting.value) {
                 return Err(ConfigError(format!(
@@ -53,20 +53,23 @@ impl BrokerConfig {
                 )));
             }
         }
-        for name in self.settings.unread_variables() {
-            if let Some(key) = self.protection_of_variable(name).filter(is_missing) {
-                return Err(unapplied(format!("The variable {name}"), key));
+        for (name, setting) in self.settings.unread_variables() {
+            if let Some(key) = self.setting_of_variable(name).filter(is_missing) {
+                places.push(format!("The variable {name}"));
+                ignored.push((key, setting.clone()));
             }
         }
-        Ok(())
+        match self.settings.unapplied(&ignored).into_iter().find(|(_, risk)| *risk == Risk::Security) {
+            Some((index, _)) => Err(ConfigError(format!(
+                "{} is not applied, so the node would run without that protection. Set {} instead, or remove it",
+                places[index], ignored[index].0
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// Returns the protection that `name` was meant to set, if a typo or an invisible character has changed the name.
-    fn intended_protection(&self, name: &str, setting: &Setting) -> Option<String> {
-        let value = visible(&setting.value).to_uppercase();
-        if value.is_empty() {
-            return None;
-        }
+    fn intended_protection(&self, name: &str) -> Option<String> {
         if let Some(key) = self.protection_of_listener(&visible(name)) {
             return Some(key);
         }
@@ -75,16 +78,13 @@ impl BrokerConfig {
             return None;
         }
         let key = self.intended_setting(&visible(name))?;
-        let is_secured = PROTOCOLS.contains(&key) && (value.contains("SSL") || value.contains("SASL"));
-        (is_secured || PROTECTIONS.contains(&key)).then(|| key.to_owned())
+        (PROTOCOLS.contains(&key) || PROTECTIONS.contains(&key)).then(|| key.to_owned())
     }
 
-    /// Returns the security setting that a variable of Bitnami's image, or a misspelled one, was meant to set.
-    fn protection_of_variable(&self, name: &str) -> Option<String> {
-        if let Some(rest) = name.strip_prefix(BITNAMI_PREFIX) {
-            let is_of_security =
-                |key: &String| PROTECTIONS.contains(&&**key) || key.contains("ssl.") || key.contains("sasl.");
-            return layers::environment_setting(&format!("KAFKA_{rest}")).filter(is_of_security);
+    /// Returns what a variable of Bitnami's image, or a misspelled one for a protection, was meant to set.
+    fn setting_of_variable(&self, name: &str) -> Option<String> {
+        if name.starts_with(BITNAMI_PREFIX) {
+            return bitnami_setting(name);
         }
         let name = layers::dotted(name.strip_prefix("KAFKA_")?);
         let of_node = || self.intended_setting(&name).filter(|key| PROTECTIONS.contains(key)).map(str::to_owned);
@@ -292,6 +292,7 @@ mod tests {
             (&*format!("{AUTHORIZER}\nauthorizer.class=a.B"), "KAFKA_CFG_AUTHORIZER_CLASS_NAME"),
             ("authorizer.class=", "KAFKA_CFG_NUM_PARTITIONS"),
             ("", "KAFKA_SSL_ENABLED"),
+            ("listener.name.MY_TLS.ssl.client.auth=none\nssl.client.auht=none", "KAFKA_CFG_SUPER_USERS"),
             ("listener.name.my.ssl.client.auth=required", "KAFKA_LISTENER_NAME_ELSEWHERE_SSL_CLIENT_AUTH"),
             (
                 "confluent.metadata.server.ssl.client.authentication=REQUIRED",

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2004,SC2154
-# Bitnami's variables for users, passwords and TLS become Kafka's keys. A variable that no listener uses
-# prevents startup. Unlike Bitnami's image, this one has no default passwords.
+# Bitnami's variables for users, passwords and TLS become Kafka's keys. Users that no listener
+# has prevent startup. Unlike Bitnami's image, this one has no default passwords.
 #
 # The arrays are the callers': `given` and `unused` by the names of variables, `settings`, and `format_options`.
 . /usr/lib/ottla/common.sh
@@ -33,7 +33,7 @@ use() {
 }
 
 add_security() {
-    local pair listener protocol has_tls='' map=${settings[listener.security.protocol.map]:-$PROTOCOLS}
+    local pair listener protocol has_tls='' clients_log_in='' map=${settings[listener.security.protocol.map]:-$PROTOCOLS}
     local listeners=,${settings[listeners]:-PLAINTEXT://:9092} controllers=,${settings[controller.listener.names]:-CONTROLLER},
     local between=${settings[inter.broker.listener.name]:-${settings[security.inter.broker.protocol]:-PLAINTEXT}}
     local -a pairs
@@ -55,7 +55,10 @@ add_security() {
             use "KAFKA_TLS_${listener}_CLIENT_AUTH"
             set_client_auth "listener.name.${listener,,}.ssl.client.auth" "$REPLY"
         fi
-        if [[ $protocol == SASL_* ]]; then add_logins "$listener"; fi
+        if [[ $protocol == SASL_* ]]; then
+            [[ $controllers == *,"$listener",* ]] || clients_log_in=1
+            add_logins "$listener"
+        fi
     done
     if [[ -n $has_tls ]]; then add_tls; fi
     if [[ ${settings[process.roles]-} == controller && -z $text && $map == *SASL_* ]]; then add_users_of_brokers; fi
@@ -73,10 +76,22 @@ reject_unused() {
     local name
     # A controller has no listener for clients, and often shares its variables with the brokers, which use them.
     if [[ ${settings[process.roles]-} == controller && -z $text && $map == *SASL_* && $map != "$PROTOCOLS" ]]; then
+        clients_log_in=1
         for name in "${!unused[@]}"; do
             if [[ $name != *_CONTROLLER_* ]]; then unset "unused[$name]"; fi
         done
     fi
+    for name in "${!unused[@]}"; do
+        if is_tls_setting "$name"; then
+            # reject_unread_sources decides whether it would change anything.
+            export "$name=${given[$name]}"
+        elif [[ -n $clients_log_in && $name != KAFKA_CLIENT_* ]]; then
+            warn "${unused[$name]} has no effect, because the nodes do not log in to each other with it."
+        else
+            continue
+        fi
+        unset "unused[$name]"
+    done
     ((${#unused[@]} == 0)) || refuse "These variables are set, but no listener would use them: ${unused[*]}." \
         "Choose SASL or SSL in KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, or remove them." \
         "Your own JAAS options, stores or server.properties take their place."

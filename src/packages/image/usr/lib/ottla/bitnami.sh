@@ -52,8 +52,9 @@ rename_variables() {
         plain=${plain/_NAME_SASL_PLAINTEXT_/_NAME_SASL__PLAINTEXT_}
         if [[ -z ${!plain-} ]]; then
             export "$plain=${!name}"
-        elif [[ ${!plain} != "${!name}" ]] && is_security_variable "$name"; then
-            refuse "$name concerns security, and $plain would override it. Remove one of them."
+        elif [[ ${!plain} != "${!name}" ]]; then
+            # reject_unread_sources decides whether the overridden value matters.
+            continue
         fi
         unset "$name"
     done
@@ -73,7 +74,9 @@ add_bitnami_settings() {
         elif [[ -n $text && $key =~ ^(listener|ssl|sasl|security|authorizer|super|allow) ]]; then
             # Bitnami's image ignores variables when a file is mounted. A variable that overrides the file here must not
             # disable security.
-            refuse "$mounted is the configuration, and a variable sets $key. Set listeners and security in one place."
+            property "$mounted" "$key"
+            [[ $REPLY == "${settings[$key]}" ]] ||
+                refuse "$mounted is the configuration, and a variable sets $key. Set listeners and security in one place."
         fi
     done
     if [[ -n $text ]]; then

@@ -128,8 +128,15 @@ is_bitnami() {
 find_bitnami_guards() {
     local name
     for name in "${!KAFKA_TLS_@}" KAFKA_{CLIENT_{USERS,PASSWORDS},{BROKER,INTER_BROKER,CONTROLLER}_{USER,PASSWORD},CERTIFICATE_PASSWORD}{,_FILE}; do
+        # Applications and Kubernetes have other variables with this prefix.
+        if [[ $name == KAFKA_TLS_* ]] && ! is_tls_setting "$name" && ! is_tls_setting "${name%_FILE}"; then continue; fi
         if [[ -n ${!name-} ]]; then guards+=("$name"); fi
     done
+}
+
+# is_tls_setting NAME: whether this variable of Bitnami's stands for one of Kafka's TLS settings.
+is_tls_setting() {
+    [[ $1 =~ ^KAFKA_(CERTIFICATE_PASSWORD|TLS_(TYPE|TRUSTSTORE_FILE|(.+_)?CLIENT_AUTH))$ ]]
 }
 
 # property FILE KEY: its last value in REPLY, without blanks around it.

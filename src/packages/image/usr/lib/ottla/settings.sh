@@ -105,12 +105,11 @@ write_properties() {
     fi
     default_log_dirs
     for key in "${!settings[@]}"; do text+="$key=${settings[$key]}"$'\n'; done
-    reject_unread_sources "$text" "$mounted"
+    reject_unread_sources "$mark$text" "$mounted"
     if [[ $1 -ef $WRITTEN_FILE ]] && is_mount_point "$WRITTEN_FILE"; then
         refuse "Your $WRITTEN_FILE is not read, and would be overwritten. Mount it at $MOUNTED_FILE instead, or remove it."
     fi
     printf '%s\n' "$mark$text$GENERATED_MARK" ${is_development:+"$DEVELOPMENT_MARK"} >"$1" || refuse "$1 file not writable"
-    reject_unused_security "$1" "$mounted"
 }
 
 # Fills the caller's `settings`.
@@ -234,7 +233,7 @@ replace_zookeeper() {
         refuse "CUSTOM_INIT_SCRIPT is not run, so the broker could start without its authentication or TLS." \
             "Remove it, and use KAFKA_* variables instead."
     if ! is_yes "${OTTLA_SINGLE_BROKER-}" && find_sign_of_cluster; then
-        refuse "This file seems to have several brokers, because $REPLY. Ottla does not use ZooKeeper, so each" \
+        refuse "This file seems to have several brokers, because $REPLY. Ottla keeps no metadata in ZooKeeper, so each" \
             "would form a separate cluster. For one cluster, set KAFKA_PROCESS_ROLES and KAFKA_CONTROLLER_QUORUM_VOTERS." \
             "If no other broker uses this ZooKeeper, set OTTLA_SINGLE_BROKER=true."
     fi
@@ -242,7 +241,7 @@ replace_zookeeper() {
     [[ $replicas == 1 ]] || refuse "With KAFKA_ZOOKEEPER_CONNECT a broker is a cluster of its own, so" \
         "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR must be 1, not ${replicas:-3 (the default)}." \
         "For several brokers set KAFKA_PROCESS_ROLES and KAFKA_CONTROLLER_QUORUM_VOTERS instead."
-    echo "ZooKeeper is not used: this broker is its own controller."
+    echo "ZooKeeper is not used for metadata: this broker is its own controller."
     # 1001 is the first id that ZooKeeper gave to a broker without one.
     id=${settings[broker.id]:-${settings[node.id]:-1001}}
     if [[ $id == -1 ]]; then id=1001; fi

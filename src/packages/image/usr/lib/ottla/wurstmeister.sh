@@ -85,29 +85,15 @@ translate_address() {
     echo "Advertising ${host:-$HOSTNAME}:$port. If clients use another published port, set KAFKA_ADVERTISED_PORT."
 }
 
-# A container cannot see the other services of its file, so this judges by its own settings. The reason is in REPLY.
-# The brokers of one cluster have different ids, so one with the id 1 can start: the others do not.
+# Whether the settings need several brokers, or the service is scaled. The reason is in REPLY. `zookeeper-mode` finds
+# the brokers of other services.
 find_sign_of_cluster() {
-    local key id=${settings["broker.id"]:-${settings["node.id"]:--1}}
-    local names="$HOSTNAME,${settings["advertised.listeners"]-},${settings["listeners"]-},"
-    local prefix='(kafka|broker|node)' end='(,|\.|:[0-9])'
+    local key
     for key in default.replication.factor min.insync.replicas transaction.state.log.{replication.factor,min.isr}; do
         REPLY="$key is ${settings[$key]-}"
         [[ ${settings[$key]:-1} == 1 ]] || return 0
     done
-    if [[ ! $id =~ ^(-1|0|1|1001)$ ]]; then
-        REPLY="the broker id is $id"
-    elif [[ -n ${BROKER_ID_COMMAND-} ]]; then
-        REPLY="BROKER_ID_COMMAND is set"
-    elif [[ $id != 1 && ${KAFKA_ZOOKEEPER_CONNECT-} == *,* ]]; then
-        REPLY="it lists several ZooKeeper servers"
-    elif [[ $names =~ ($prefix([-_]?0?[2-9]|[-_](b|c|two|three)))$end ]] ||
-        [[ $id != 1 && $names =~ (${prefix}[-_]?0?0)$end ]] ||
-        [[ $id == 0 && $names =~ ($prefix([-_]?0?1|[-_](a|one)))$end ]]; then
-        REPLY="this one is named ${BASH_REMATCH[1]}"
-    else
-        find_shared_name
-    fi
+    find_shared_name
 }
 
 # The containers of a scaled service have the same settings, but the service's name resolves to all of them.
