@@ -6,8 +6,8 @@ use super::{Log, LogEffect};
 use ottla_base::clock::Now;
 
 impl Log {
-    /// Writes the files for a clean shutdown: complete indexes, and a producer snapshot at the log end offset. Syncs
-    /// nothing; [`Self::close_clean`] does both.
+    /// Writes the files for a clean shutdown: complete indexes, the manifest, and a producer snapshot at the log end
+    /// offset. It does not flush the log; [`Self::close_clean`] does both.
     pub(crate) fn seal(&mut self) -> Result<(), StorageError> {
         self.check_online()?;
         self.abort_cleaning();
@@ -19,6 +19,7 @@ impl Log {
         self.write_epochs_start()?;
         let segment = self.active_segment()?;
         segment.with_indexes(|indexes, files| indexes.seal(files, segment.base_offset))?;
+        self.list_maxima(&segment);
         self.producers.set_map_end_offset(self.log_end_offset);
         let snapshot = self.producers.take_snapshot(&self.files);
         if let Some(name) = snapshot.map_err(|e| self.files.error("producer snapshot", e))? {

@@ -15,7 +15,7 @@ mod indexes;
 mod scan;
 mod timestamps;
 
-pub(crate) use indexes::Indexes;
+pub(crate) use indexes::{Indexes, TimestampOffset};
 pub(crate) use scan::SCAN_BYTES;
 
 use super::error::{ReadError, StorageError};
@@ -36,7 +36,7 @@ use ottla_record::batch::BatchHeader;
 use scan::HeaderScan;
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock};
 
 #[derive(Debug)]
@@ -54,11 +54,6 @@ pub(crate) struct Segment {
     checked: Mutex<Checked>,
     /// Read-locked by each running sync.
     syncing: RwLock<()>,
-    /// Whether the largest timestamp is known to match the batches. It is false while the value comes only from the
-    /// time index file, which has no checksum.
-    is_time_confirmed: AtomicBool,
-    /// Whether the weaker [`Segment::check_max_timestamp`] has run.
-    is_time_checked: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -94,8 +89,6 @@ impl Segment {
             log: Mutex::new(LogFile { open: FileSlot::default(), hold: None, suffix: "", aside_name: None }),
             syncing: RwLock::default(),
             checked: Mutex::new(Checked::new(found.log_len)),
-            is_time_confirmed: AtomicBool::new(found.log_len == 0),
-            is_time_checked: AtomicBool::new(false),
             indexes: Mutex::new(Indexes::new(base_offset, found)),
         }
     }

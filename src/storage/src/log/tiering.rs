@@ -33,7 +33,11 @@ pub struct ClosedSegment {
 impl ClosedSegment {
     /// Returns the largest timestamp of the records, or the file's modification time if they have none.
     pub fn max_timestamp(&self) -> Result<i64, StorageError> {
-        self.segment.confirm_max_timestamp()?;
+        self.segment.confirm_max_timestamp_unless_lost()?;
+        // Remote retention would wait for ever for a timestamp that no record of this segment can have had.
+        if self.segment.has_only_upper_bound() && !self.offsets.contains(&self.segment.max_timestamp()?.offset) {
+            self.segment.discard_upper_bound()?;
+        }
         self.segment.largest_timestamp()
     }
 }

@@ -159,7 +159,7 @@ impl Log {
         last_gap.into_iter().for_each(|gap| self.integrity.accept_gap(gap));
         self.forget_lost(offset..i64::MAX);
         self.update_manifest();
-        segment.recompute_max_timestamp().map_err(log_error_of_read)?;
+        segment.recompute_max_timestamp()?;
         self.durability.epochs_unwritten |= Arc::make_mut(&mut self.epochs).truncate_from_end(offset);
         self.log_start_offset = self.log_start_offset.min(offset);
         restore_producer_state(&mut self.producers, &self.files, &self.segments, self.log_start_offset..offset, now)?;

@@ -34,10 +34,12 @@ impl RemoteSegment {
     /// timestamp of that offset's batch.
     pub fn older_than(&self, timestamp: i64, index: &[u8]) -> Option<(i64, i64)> {
         let entries = index.as_chunks().0;
-        let older =
-            entries[..entries.partition_point(|entry| TimeEntry::decode(entry).timestamp < timestamp)].last()?;
-        let TimeEntry { timestamp, relative_offset } = TimeEntry::decode(older);
-        Some((self.offsets.start + i64::from(relative_offset), timestamp))
+        let older = &entries[..entries.partition_point(|entry| TimeEntry::decode(entry).timestamp < timestamp)];
+        // A corrupt offset may name a later batch with the same timestamp. The lower offset of two entries is safe if
+        // either of them is intact.
+        let [previous, last] = older.last_chunk::<2>()?.each_ref().map(TimeEntry::decode);
+        let is_in_order = previous.timestamp < last.timestamp && previous.relative_offset < last.relative_offset;
+        is_in_order.then(|| (self.offsets.start + i64::from(previous.relative_offset), previous.timestamp))
     }
 }
 

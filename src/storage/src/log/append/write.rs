@@ -92,10 +92,23 @@ impl Log {
     /// the append.
     fn open_files_for(&mut self, stage: &Stage, segment: &Segment) -> Result<(), StorageError> {
         let ends_aborted = stage.pending.completed.iter().any(|txn| txn.aborted);
-        segment.with_indexes(|indexes, files| {
+        let is_max_timestamp_confirmed = segment.with_indexes(|indexes, files| {
             indexes.load_last(files, segment.base_offset)?;
-            if ends_aborted { indexes.txn.prepare(files) } else { Ok(()) }
+            if ends_aborted {
+                indexes.txn.prepare(files)?;
+            }
+            Ok(indexes.is_max_timestamp_confirmed())
         })?;
+        if !is_max_timestamp_confirmed {
+            let confirmed = segment.confirm_max_timestamp();
+            // A partition with few writes would keep the index files open for a long time without using them.
+            segment.with_indexes(|indexes, _| {
+                indexes.offset.close();
+                indexes.time.close();
+                Ok(())
+            })?;
+            confirmed?;
+        }
         if self.is_flush_due(stage.end_offset) {
             if self.durability.epochs_unwritten {
                 self.write_epochs_unless_disk_full()?;

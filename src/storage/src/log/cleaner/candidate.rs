@@ -42,7 +42,7 @@ impl Candidate {
         let lag = config.min_compaction_lag_ms.max(0);
         if lag > 0 {
             for segment in dirty() {
-                if segment.ages_from_ms()? > now_ms.saturating_sub(lag) {
+                if !segment.is_older_than(lag - 1, now_ms)? {
                     uncleanable = uncleanable.min(segment.base_offset);
                     break;
                 }

@@ -1,7 +1,7 @@
 //! The manifest of a log: a file in its directory that lists its closed segments and its lost offsets. With it, startup
 //! finds missing and short segments without reading any ([`super::startup_check`]), also in a compacted log. It also
 //! holds the [`NewestGap`], the [`IsrMembership`] entry, the [`DeletedPrefix`] and the [`History`] of the log's
-//! compaction.
+//! compaction. Its [`ListedMaximum`] lines confirm the time indexes, which have no checksum.
 //!
 //! The log's owner writes it. Its name ends with `.deleted`, so Kafka and earlier releases remove it when they open the
 //! log. They therefore never leave an outdated manifest behind.
@@ -16,7 +16,7 @@ use super::lost_offsets::LostOffsets;
 use crate::log::compaction_report::History;
 use crate::log::error::StorageError;
 use crate::log::files::{LogFiles, remove_if_exists};
-use crate::log::segment::Segment;
+use crate::log::segment::{Segment, TimestampOffset};
 use crate::log::unsynced::Unsynced;
 use ottla_disk::OpenMode;
 use std::fmt::Write;
@@ -41,6 +41,43 @@ impl ListedSegment {
     fn new(segment: &Segment, end_offset: i64) -> ListedSegment {
         let base_offset = segment.base_offset;
         ListedSegment { base_offset, size: segment.size(), offsets: base_offset..end_offset }
+    }
+}
+
+/// The largest timestamp of a segment file of `size` bytes. It counts only if the time index agrees, so an outdated
+/// line is harmless.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::log) struct ListedMaximum {
+    pub base_offset: i64,
+    pub size: u64,
+    pub max: TimestampOffset,
+}
+
+impl ListedMaximum {
+    /// Returns `None` if the timestamp is unknown, or if a lost batch before `end_offset` may have a larger one.
+    pub(crate) fn new(segment: &Segment, end_offset: i64, lost: &LostOffsets) -> Option<ListedMaximum> {
+        let base_offset = segment.base_offset;
+        let size = segment.size();
+        let max = segment.max_timestamp_to_list().filter(|_| size > 0 && !lost.overlaps(base_offset..end_offset))?;
+        Some(ListedMaximum { base_offset, size, max })
+    }
+
+    fn parse(numbers: &[i64]) -> Option<ListedMaximum> {
+        let (&[base_offset, size], rest) = numbers.split_first_chunk()?;
+        let max = match *rest {
+            [] => TimestampOffset::none(base_offset),
+            [timestamp, offset] => TimestampOffset { timestamp, offset },
+            _ => return None,
+        };
+        Some(ListedMaximum { base_offset, size: size.unsigned_abs(), max })
+    }
+
+    fn encode(&self) -> String {
+        let ListedMaximum { base_offset, size, max } = self;
+        match max.timestamp {
+            ..0 => format!("newest {base_offset} {size}"),
+            timestamp => format!("newest {base_offset} {size} {timestamp} {}", max.offset),
+        }
     }
 }
 
@@ -81,6 +118,8 @@ pub(in crate::log) struct Listing {
     pub wanted: Vec<ListedSegment>,
     /// Segments that were closed before the latest deletion. They may be missing or shorter by now.
     pub deleting: Vec<ListedSegment>,
+    /// The largest timestamps, in the order of their segments.
+    pub maxima: Vec<ListedMaximum>,
     pub lost: Vec<Range<i64>>,
     pub gap: NewestGap,
     pub history: Option<History>,
@@ -104,6 +143,7 @@ impl Listing {
                     };
                     list.push(ListedSegment { base_offset, size: size.unsigned_abs(), offsets: start..end });
                 }
+                ("newest", numbers) => listing.maxima.extend(ListedMaximum::parse(numbers)),
                 ("compaction", numbers) => listing.history = History::parse(numbers),
                 ("lost", &[start, end]) => listing.lost.push(start..end),
                 ("gap", &[start, end]) => listing.gap = NewestGap(Some(start..end)),
@@ -151,6 +191,14 @@ impl Listing {
         let mut out = String::new();
         let deleted = self.deleted.map(|it| format!("deleted {} {}", it.end_offset, it.leader_epoch));
         let isr_membership = self.isr_membership.map(|it| format!("in-sync {} {}", it.partition_epoch, it.end_offset));
+        // Each maximum follows its segment, so that a roll can append both and leave the same file as a rewrite.
+        let mut segments = Vec::new();
+        let mut maxima = self.maxima.iter().peekable();
+        for segment in &self.segments {
+            segments.push(line("segment", segment));
+            segments.extend(maxima.next_if(|it| it.base_offset == segment.base_offset).map(ListedMaximum::encode));
+        }
+        segments.extend(maxima.map(ListedMaximum::encode));
         // `may_hide_loss` relies on the order of the first two kinds.
         for text in history
             .chain(lost)
@@ -159,7 +207,7 @@ impl Listing {
             .chain(gap)
             .chain(deleted)
             .chain(isr_membership)
-            .chain(self.segments.iter().map(|segment| line("segment", segment)))
+            .chain(segments)
         {
             // Writing to a String cannot fail.
             let _ = writeln!(out, "{text} {}", checksum(&text));
@@ -194,6 +242,8 @@ pub(in crate::log) struct Manifest {
     pub updates: u32,
     pub deleted: Option<DeletedPrefix>,
     pub isr_membership: Option<IsrMembership>,
+    /// The largest timestamp of the active segment when the log was last closed. Appends do not update it.
+    pub active_maximum: Option<ListedMaximum>,
     /// The CRC of the file; 0 if there is none.
     pub written: u32,
     /// Whether the last write has failed.
@@ -225,11 +275,12 @@ pub(in crate::log) struct ManifestWriter<'a> {
 }
 
 impl ManifestWriter<'_> {
-    /// Appends the line of the newest closed segment. Returns false if the file has to be rewritten instead.
+    /// Appends the lines of the newest closed segment. Returns false if the file has to be rewritten instead.
     pub(crate) fn append_segment(&mut self) -> io::Result<bool> {
         let [.., closed, active] = self.segments else { return Ok(false) };
         let segments = vec![ListedSegment::new(closed, active.base_offset)];
-        self.append(&Listing { segments, ..Listing::default() }, closed.base_offset..active.base_offset)
+        let maxima = Vec::from_iter(ListedMaximum::new(closed, active.base_offset, self.lost));
+        self.append(&Listing { segments, maxima, ..Listing::default() }, closed.base_offset..active.base_offset)
     }
 
     /// Appends a new `gap`, `deleted` or `in_sync` entry, of which the last line counts. Unlike a rewrite, this cannot
@@ -283,8 +334,16 @@ impl ManifestWriter<'_> {
         manifest.wanted.retain(|segment| self.lost.overlaps(segment.offsets.clone()));
         manifest.gap.0.take_if(|gap| first_base.is_none_or(|base| gap.end <= base));
         let ends = self.segments.iter().skip(1).map(|next| next.base_offset).chain(self.next_base);
+        let closed = self.segments.iter().zip(ends);
+        let active = self.segments.last().filter(|_| self.next_base.is_none());
+        let is_active = |it: &ListedMaximum| {
+            active.is_some_and(|active| active.base_offset == it.base_offset && active.size() >= it.size)
+        };
+        manifest.active_maximum = manifest.active_maximum.filter(is_active);
+        let maxima = closed.clone().filter_map(|(segment, end)| ListedMaximum::new(segment, end, self.lost));
         let text = Listing {
-            segments: self.segments.iter().zip(ends).map(|(segment, end)| ListedSegment::new(segment, end)).collect(),
+            segments: closed.map(|(segment, end)| ListedSegment::new(segment, end)).collect(),
+            maxima: maxima.chain(manifest.active_maximum).collect(),
             wanted: manifest.wanted.iter().chain(&manifest.replacing).cloned().collect(),
             deleting,
             lost: self.lost.ranges().iter().chain(&manifest.skipping).cloned().collect(),
@@ -355,7 +414,11 @@ mod tests {
         let history = Some(History::parse(&[4, 9, 20, 2, 3, 30, 1_000, 500]).unwrap());
         let (wanted, deleting, lost) = (vec![segment(10)], vec![segment(30)], vec![10..20, 25..26]);
         let gap = NewestGap(Some(27..29));
-        let whole = Listing { history, deleted, isr_membership, segments, wanted, deleting, lost, gap };
+        let maxima = vec![
+            ListedMaximum { base_offset: 0, size: 700, max: TimestampOffset::none(0) },
+            ListedMaximum { base_offset: 30, size: 90, max: TimestampOffset { timestamp: 1_000, offset: 31 } },
+        ];
+        let whole = Listing { history, deleted, isr_membership, segments, maxima, wanted, deleting, lost, gap };
         let bytes = whole.encode().into_bytes();
         assert_eq!(Listing::parse(&bytes), whole);
         for at in 0..bytes.len() {
@@ -363,13 +426,14 @@ mod tests {
             flipped[at] ^= 1;
             assert!(Listing::is_corrupt(&flipped) && !Listing::is_corrupt(&bytes), "byte {at}");
             assert!(Listing::is_at_worst_torn(&bytes[..at]), "byte {at}");
-            for Listing { history, segments, wanted, deleting, lost, gap, deleted, isr_membership } in
+            for Listing { history, segments, maxima, wanted, deleting, lost, gap, deleted, isr_membership } in
                 [Listing::parse(&flipped), Listing::parse(&bytes[..at])]
             {
                 assert!(history.is_none() || history == whole.history, "byte {at}");
                 assert!(deleted.is_none() || deleted == whole.deleted, "byte {at}");
                 assert!(isr_membership.is_none() || isr_membership == whole.isr_membership, "byte {at}");
                 assert!(segments.iter().all(|it| whole.segments.contains(it)), "byte {at}");
+                assert!(maxima.iter().all(|it| whole.maxima.contains(it)), "byte {at}");
                 assert!(wanted.iter().all(|it| whole.wanted.contains(it)), "byte {at}");
                 assert!(deleting.iter().all(|it| whole.deleting.contains(it)), "byte {at}");
                 assert!(gap.0.is_none() || gap == whole.gap, "byte {at}");

@@ -12,7 +12,7 @@ use crate::log::LogSnapshot;
 use crate::log::error::{Impact, ReadError, StorageError};
 use crate::log::index::{OffsetEntry, TimeEntry};
 use crate::log::reader::BatchPosition;
-use crate::log::segment::Segment;
+use crate::log::segment::{Segment, TimestampOffset};
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 
@@ -134,13 +134,8 @@ impl Scrub {
         }
         if walked.end.position < check.size && (check.is_closed() || walked.end.next_offset < end_offset) {
             self.current = Some(progress);
-        } else if let Some(entries) = progress.indexes.and_then(IndexComparison::correction) {
-            let mut checked = check.segment.checked();
-            // Keep the indexes of a corrupt segment, because they also describe the lost batches.
-            if checked.corruption.is_empty() && checked.is_current_in(log.generation) {
-                checked.rebuilt = Some(Box::new(entries));
-                check.segment.files.findings.set_pending();
-            }
+        } else if let Some(indexes) = progress.indexes {
+            indexes.apply(check);
         }
         Ok(walked.end.position - start.position)
     }
@@ -222,7 +217,25 @@ impl IndexComparison {
         }
     }
 
-    /// Returns the correct entries if the indexes are wrong. Call it after the last batch.
+    /// Has wrong indexes replaced, and marks correct ones as verified. Call it after the last batch.
+    fn apply(self, check: &SegmentCheck<'_>) {
+        let segment = check.segment;
+        let max = self.max.map(|entry| TimestampOffset::of_entry(entry, segment.base_offset));
+        let mut checked = segment.checked();
+        // Keep the indexes of a corrupt segment, because they also describe the lost batches.
+        if !checked.corruption.is_empty() || !checked.is_current_in(check.log.generation) {
+            return;
+        }
+        match self.correction() {
+            Some(entries) => {
+                checked.rebuilt = Some(Box::new(entries));
+                segment.files.findings.set_pending();
+            }
+            None => segment.set_times_verified(max.unwrap_or(TimestampOffset::none(segment.base_offset))),
+        }
+    }
+
+    /// Returns the correct entries if the indexes are wrong.
     fn correction(mut self) -> Option<IndexEntries> {
         self.add_max();
         let is_used_up = self.offsets.is_empty() && self.times.is_empty() && self.awaited.is_none();

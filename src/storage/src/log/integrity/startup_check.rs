@@ -121,12 +121,20 @@ impl<'a> Suspicion<'a> {
     /// Compares the segments with the manifest and with their indexes, before a recovery rebuilds those. `orphans` are
     /// the base offsets of indexes without a segment, each with whether it has entries.
     pub(crate) fn suspect(&mut self, segments: &[Arc<Segment>], orphans: &[(i64, bool)]) -> Result<(), LogError> {
-        let size_at =
-            |base: i64| segments.binary_search_by_key(&base, |s| s.base_offset).ok().map(|at| segments[at].size());
-        let Listing { segments: listed, mut wanted, lost, deleted, isr_membership, .. } =
+        let segment_at =
+            |base: i64| segments.binary_search_by_key(&base, |s| s.base_offset).ok().map(|at| &segments[at]);
+        let size_at = |base: i64| segment_at(base).map(|segment| segment.size());
+        let Listing { segments: listed, maxima, mut wanted, lost, deleted, isr_membership, .. } =
             std::mem::take(&mut self.listing);
         self.manifest.isr_membership = isr_membership;
         self.manifest.deleted = deleted;
+        for maximum in &maxima {
+            if let Some(segment) = segment_at(maximum.base_offset).filter(|segment| segment.size() == maximum.size) {
+                segment.set_listed_max_timestamp(maximum.max);
+            }
+        }
+        // The manifest's writer drops this unless it belongs to the active segment.
+        self.manifest.active_maximum = maxima.last().copied();
         let checks_versions = self.context.config.compact && !self.is_swapping;
         if checks_versions {
             let is_back = |base: i64| wanted.iter().any(|it| it.base_offset == base && size_at(base) == Some(it.size));

@@ -8,7 +8,9 @@ use super::checked_ranges::CorruptRange;
 use super::diagnosis::{discard_unreadable_aborts, examine_skipped_corruption, find_shrunk, write_corrected_indexes};
 use super::gaps::{gap_at_end, last_gap};
 use super::lost_offsets::LostOffsets;
-use super::manifest::{DeletedPrefix, IsrMembership, ListedSegment, Listing, Manifest, ManifestWriter, SyncTime};
+use super::manifest::{
+    DeletedPrefix, IsrMembership, ListedMaximum, ListedSegment, Listing, Manifest, ManifestWriter, SyncTime,
+};
 use super::scrub::{Scrub, ScrubScope};
 use super::startup_check::Suspicion;
 use crate::log::Log;
@@ -20,6 +22,10 @@ use ottla_metadata::log_report::{EPOCHS_MAX, LogEnd};
 use ottla_record::batch::BatchHeader;
 use std::ops::Range;
 use std::sync::Arc;
+
+/// The size up to which the batches of an active segment confirm its largest timestamp. That is cheaper than a manifest
+/// for each small log, which every shutdown would write and every startup would read.
+const UNLISTED_BYTES_MAX: u64 = 1 << 20;
 
 /// What a log should contain, and which part of that it has lost.
 #[derive(Debug, Default)]
@@ -171,6 +177,24 @@ impl Log {
         }
         self.update_manifest();
         if self.integrity.is_manifest_stale() { Ok(()) } else { suspicion.remove_orphans() }
+    }
+
+    /// Confirms the largest timestamp of a large active segment that the manifest does not list, as Kafka leaves it.
+    /// Otherwise the first append would do that, and might keep a data worker reading the entire segment.
+    pub(in crate::log) fn confirm_unlisted_maximum(&self) -> Result<(), StorageError> {
+        let segment = self.active_segment()?;
+        let is_unlisted = segment.size() > UNLISTED_BYTES_MAX && segment.max_timestamp_to_list().is_none();
+        if is_unlisted { segment.confirm_max_timestamp_unless_lost() } else { Ok(()) }
+    }
+
+    /// Lists the largest timestamps that have been confirmed since the manifest was written, and that of the `active`
+    /// segment, whose indexes must be sealed.
+    pub(in crate::log) fn list_maxima(&mut self, active: &Segment) {
+        if let Some(manifest) = &mut self.integrity.manifest {
+            let maximum = ListedMaximum::new(active, self.log_end_offset, &self.integrity.lost);
+            manifest.active_maximum = maximum.filter(|it| it.size > UNLISTED_BYTES_MAX);
+        }
+        self.update_manifest();
     }
 
     /// Accepts the loss of segments that an operator has removed from a sole replica, as Kafka does: the oldest ones,

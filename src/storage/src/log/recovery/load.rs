@@ -111,6 +111,7 @@ impl Log {
         log.load_history(&loader.suspicion.history, params.cleaned_offset);
         if context.tracks_losses() {
             log.confirm_losses(loader.suspicion)?;
+            log.confirm_unlisted_maximum()?;
         } else {
             log.segments.iter().for_each(|segment| *segment.checked() = Checked::new(0));
         }

@@ -218,7 +218,7 @@ impl<'a> Recovery<'a> {
         segment.with_indexes(|indexes, files| indexes.truncate_to(files, base, base))?;
         file.set_len(0).and_then(|()| segment.sync_file(&*file)).map_err(|e| segment.error(e))?;
         segment.set_size(0);
-        Ok(())
+        segment.recompute_max_timestamp()
     }
 
     /// Finds the end of a segment whose headers cannot be trusted, by verifying every batch. The log was closed at

@@ -17,6 +17,31 @@ pub(crate) struct TimestampOffset {
     pub offset: i64,
 }
 
+impl TimestampOffset {
+    /// Returns the largest timestamp of a segment whose batches have none.
+    pub(crate) fn none(base_offset: i64) -> TimestampOffset {
+        TimestampOffset { timestamp: -1, offset: base_offset }
+    }
+
+    pub(crate) fn of_entry(entry: TimeEntry, base_offset: i64) -> TimestampOffset {
+        TimestampOffset { timestamp: entry.timestamp, offset: base_offset + i64::from(entry.relative_offset) }
+    }
+}
+
+/// How far the largest timestamp of a segment can be relied on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Confidence {
+    /// It comes from the time index file, which has no checksum. `listed` is the one in the manifest.
+    Unconfirmed {
+        listed: Option<TimestampOffset>,
+    },
+    /// The log's owner is truncating the segment, and has not seen the batches after the last entry yet.
+    Truncating,
+    /// No intact batch is newer, but the batch that the index names cannot be read.
+    UpperBound,
+    Exact,
+}
+
 #[derive(Debug)]
 pub(crate) struct Indexes {
     pub offset: IndexFile<8>,
@@ -24,6 +49,9 @@ pub(crate) struct Indexes {
     pub txn: TxnIndex,
     /// Largest timestamp of the segment, once known.
     pub(super) max_timestamp: Option<TimestampOffset>,
+    pub(super) confidence: Confidence,
+    /// Whether this process has written all entries of the time index, or compared them with the batches.
+    pub(super) are_times_verified: bool,
     /// The last entries, once known.
     last_offset: Option<i64>,
     last_time: Option<TimestampOffset>,
@@ -34,11 +62,14 @@ pub(crate) struct Indexes {
 
 impl Indexes {
     pub(crate) fn new(base_offset: i64, found: SegmentFiles) -> Indexes {
+        let is_empty = found.log_len == 0;
         Indexes {
             offset: IndexFile::new(file_name(base_offset, INDEX_SUFFIX), found.index_len),
             time: IndexFile::new(file_name(base_offset, TIME_INDEX_SUFFIX), found.time_index_len),
             txn: TxnIndex::new(file_name(base_offset, TXN_INDEX_SUFFIX), found.has_txn_index),
             max_timestamp: None,
+            confidence: if is_empty { Confidence::Exact } else { Confidence::Unconfirmed { listed: None } },
+            are_times_verified: is_empty,
             last_offset: None,
             last_time: None,
             is_rebuilding: false,
@@ -58,12 +89,9 @@ impl Indexes {
         if let Some(last) = self.last_time {
             return Ok(last);
         }
-        let n = self.time.entries();
-        let last = if n == 0 {
-            TimestampOffset { timestamp: -1, offset: base_offset }
-        } else {
-            let entry = TimeEntry::decode(&self.time.entry(files, n - 1)?);
-            TimestampOffset { timestamp: entry.timestamp, offset: base_offset + i64::from(entry.relative_offset) }
+        let last = match self.time.entries().checked_sub(1) {
+            Some(last) => TimestampOffset::of_entry(TimeEntry::decode(&self.time.entry(files, last)?), base_offset),
+            None => TimestampOffset::none(base_offset),
         };
         self.last_time = Some(last);
         Ok(last)
@@ -91,7 +119,12 @@ impl Indexes {
         Ok(())
     }
 
-    /// Updates the largest timestamp with that of a batch.
+    pub(crate) fn is_max_timestamp_confirmed(&self) -> bool {
+        !matches!(self.confidence, Confidence::Unconfirmed { .. })
+    }
+
+    /// Updates the largest timestamp with that of a batch. Precondition: it is confirmed. Otherwise new entries could
+    /// hide that the index has lost a larger one.
     pub(crate) fn observe(&mut self, files: &LogFiles, base_offset: i64, header: &BatchHeader) -> io::Result<()> {
         if header.max_timestamp > self.load_max_timestamp(files, base_offset)?.timestamp {
             self.max_timestamp =
@@ -172,11 +205,16 @@ impl Indexes {
         self.last_time = None;
         self.is_rebuilding = true;
         self.offset.withdraw(files, &[])?;
-        self.time.withdraw(files, &[])
+        self.time.withdraw(files, &[])?;
+        self.confidence = Confidence::Exact;
+        self.are_times_verified = true;
+        Ok(())
     }
 
-    /// Drops entries at or above `offset` (`truncateTo` of the three indexes). The caller sets the largest timestamp.
+    /// Drops entries at or above `offset` (`truncateTo` of the three indexes). The caller must then truncate the log
+    /// file, and run [`Segment::recompute_max_timestamp`](super::Segment::recompute_max_timestamp).
     pub(crate) fn truncate_to(&mut self, files: &LogFiles, base_offset: i64, offset: i64) -> io::Result<()> {
+        self.confidence = Confidence::Truncating;
         let keep = self
             .offset
             .partition_point(files, |e| base_offset + i64::from(OffsetEntry::decode(e).relative_offset) < offset)?;

@@ -9,6 +9,7 @@ use super::LogSnapshot;
 use crate::log::error::ReadError;
 use crate::log::integrity::segment_check::SegmentCheck;
 use crate::log::reader::out_of_memory;
+use crate::log::segment::Segment;
 use ottla_base::work_memory::{self, Denied};
 use ottla_record::batch::{BatchError, BatchHeader, RecordStream, legacy};
 use std::collections::BTreeMap;
@@ -35,6 +36,16 @@ impl Effort {
     /// Ends a brief search.
     fn require_full(self) -> Result<(), ReadError> {
         self.require(|| false)
+    }
+
+    /// Returns the confirmed largest timestamp of a segment. Ends a brief search if that needs the disk.
+    fn largest_timestamp(self, segment: &Segment) -> Result<i64, ReadError> {
+        if let Some(timestamp) = segment.cached_largest_timestamp() {
+            return Ok(timestamp);
+        }
+        self.require_full()?;
+        segment.confirm_max_timestamp()?;
+        Ok(segment.largest_timestamp()?)
     }
 }
 
@@ -96,9 +107,8 @@ impl LogSnapshot {
     fn find_timestamp(&self, timestamp: i64, effort: Effort) -> Result<Option<TimestampAndOffset>, ReadError> {
         let mut found = None;
         for check in (0..self.segments.len()).map(|index| self.segment_check(index)) {
-            effort.require(|| check.size == 0 || check.segment.cached_largest_timestamp().is_some())?;
             // Skip empty segments, whose largest timestamp would be the file's modification time.
-            if check.size == 0 || check.segment.largest_timestamp()? < timestamp {
+            if check.size == 0 || effort.largest_timestamp(check.segment)? < timestamp {
                 continue;
             }
             let start = check.segment.position_for_timestamp(timestamp, self.log_start_offset)?;
@@ -111,6 +121,9 @@ impl LogSnapshot {
             if found.is_none() {
                 // According to the time index such a record exists, so it may be lost.
                 self.fail_if_lost(check.segment.base_offset.max(self.log_start_offset)..check.bound)?;
+                if check.segment.has_only_upper_bound() {
+                    continue;
+                }
             }
             break;
         }
@@ -144,11 +157,7 @@ impl LogSnapshot {
                 |index: usize| scanned.get(&index).copied().map_or_else(|| self.segments[index].max_timestamp(), Ok);
             let mut best: Option<(usize, i64)> = None;
             for (index, segment) in self.segments.iter().enumerate() {
-                effort.require(|| segment.cached_largest_timestamp().is_some())?;
-                if !segment.is_time_checked() {
-                    effort.require_full()?;
-                    segment.check_max_timestamp()?;
-                }
+                effort.largest_timestamp(segment)?;
                 let timestamp = max_of(index)?.timestamp;
                 if best.is_none_or(|(_, best)| timestamp > best) {
                     best = Some((index, timestamp));
@@ -156,10 +165,6 @@ impl LogSnapshot {
             }
             let Some((index, _)) = best else { return Ok(None) };
             let check = self.segment_check(index);
-            if !check.segment.is_time_confirmed() {
-                effort.require_full()?;
-                check.segment.confirm_max_timestamp()?;
-            }
             let max = max_of(index)?;
             if check.size > 0 {
                 // An unreadable index costs a scan, but does not fail the search.

@@ -824,7 +824,7 @@ fn no_flipped_bit_in_a_time_index_changes_the_record_with_the_largest_timestamp(
         for (byte, bit) in (size - 24..size).flat_map(|byte| (0..8).map(move |bit| (byte, bit))) {
             let case = format!("bit {bit} of byte {byte} in {index:?}");
             let log = intact.restart(true, |disk| disk.flip_bit(&index, byte, bit).unwrap()).log.snapshot();
-            // This loads the largest timestamps, as a brief search requires.
+            // This confirms the largest timestamps, as a brief search requires.
             assert_eq!(log.offset_for_timestamp(i64::MAX).unwrap(), None, "{case}");
             assert_eq!(log.search_briefly(None), None, "{case}");
             let found = log.max_timestamp_offset().unwrap();

@@ -8,6 +8,7 @@
 //! - `false_alarms`: a kill never looks like corruption.
 //! - `gaps`: which gaps between offsets survive a crash.
 //! - `corruption` and `loss`: corrupt bytes and missing files.
+//! - `time_index`: nothing relies on a time index that is truncated or wrong.
 //! - `memory` and `scale`: the resources that a log uses.
 //! - `unread`: the age of the oldest unread record.
 //! - `interop`: exchanges directories with Apache Kafka.
@@ -26,6 +27,7 @@ mod overflow;
 mod restart;
 mod scale;
 mod syncs;
+mod time_index;
 mod unread;
 
 use super::{AppendBatch, Log, LogConfig, OpenParams};

@@ -477,7 +477,7 @@ fn a_brief_search_leaves_the_check_of_old_batches_to_the_full_one() {
     log.close_clean(now(2)).unwrap();
     log = open(&dir, LogConfig::default(), OpenParams::default());
     let view = log.snapshot();
-    // This loads the segment's largest timestamp.
+    // This confirms the segment's largest timestamp.
     assert_eq!(view.offset_for_timestamp(1000).unwrap(), None);
     assert_eq!(view.search_briefly(Some(300)), None);
     let found = view.offset_for_timestamp(300).unwrap();
