@@ -210,13 +210,9 @@ impl Node {
 
     fn next_steps(&self) -> String {
         let (id, cluster_id) = (self.identity.node_id, &self.cluster_id);
-        let (option, first) = match self.is_dynamic() {
-            true => (" --no-initial-controllers", "It is the only voter, and becomes the leader immediately."),
-            false => (
-                "",
-                "Wait until it listens, or the others form an empty cluster. It becomes the leader when a majority of \
-                 the voters run this version of Ottla.",
-            ),
+        let first = match self.is_dynamic() {
+            true => "It is the only voter, and becomes the leader immediately.",
+            false => "It becomes the leader when a majority of the voters run this version of Ottla.",
         };
         let mut steps = Vec::new();
         if self.is_dynamic() && !self.config.quorum.voters.is_empty() {
@@ -229,7 +225,7 @@ impl Node {
         steps.push(format!("Start node {id}. {first}"));
         steps.push(format!(
             "On each other controller, move __cluster_metadata-0 out of the log directories if it is there, and run:\
-             {COMMAND}ottla format -c server.properties -t {cluster_id} --ignore-formatted{option}\
+             {COMMAND}ottla format -c server.properties -t {cluster_id} --ignore-formatted --no-initial-controllers\
              {COMMAND}ottla server.properties"
         ));
         steps.push(

@@ -212,11 +212,8 @@ fn format(
         initial_controllers =
             Some(DynamicVoters::standalone(config.node_id, endpoint.host.as_deref(), endpoint.port, id));
     }
-    if !given.has("--no-initial-controllers")
-        && config.roles.controller
-        && dynamic_quorum
-        && initial_controllers.is_none()
-    {
+    let is_joining = given.has("--no-initial-controllers");
+    if !is_joining && config.roles.controller && dynamic_quorum && initial_controllers.is_none() {
         return Err(Rejected(format!(
             "Because {VOTERS} is not set on this controller, you must specify one of the following: --standalone, \
              --initial-controllers, or --no-initial-controllers."
@@ -235,6 +232,7 @@ fn format(
         credentials: given.values("--add-scram").to_vec(),
         controller_listener: config.controller_listener_names.first().cloned().unwrap_or_default(),
         initial_controllers,
+        is_joining,
         dynamic_quorum,
     };
     formatter.run(&DiskStorage::new(SyncMode::Durable), SystemClock::new().now(), &mut rng, out, log)

@@ -15,17 +15,17 @@
 //! - A new leader makes decisions only once an entry of its term is in the metadata log. A former leader responds with
 //!   NOT_CONTROLLER.
 
-use crate::activation::activation_records;
+use crate::activation::{activation_records, bootstrap_records};
 use crate::audit::{self, Origin, Uncommitted};
 use crate::decide::{Basis, Controller};
 use crate::decision::{ControllerConfig, Decision, RECORDS_PER_USER_OP_MAX};
 use crate::raft::batches::{self, MetadataBatch, Payload};
 use crate::raft::checkpoint::{self, SnapshotId};
 use crate::raft::entry_log::EntryLog;
-use crate::raft::format::{metadata_partition_dir, read_bootstrap};
+use crate::raft::format::{is_formatted_to_join, metadata_partition_dir, read_bootstrap};
 use crate::raft::inheritance;
 use crate::raft::metadata_log::{KafkaMetadataLog, MetadataLogConfig};
-use crate::raft::node::{CommittedBatch, LeadershipChange, NodeSync, RaftError, RaftNode, RaftParams};
+use crate::raft::node::{CommittedBatch, ExistingCluster, LeadershipChange, NodeSync, RaftError, RaftNode, RaftParams};
 use crate::raft::recovery::{self, Identity, Replayed};
 use crate::raft::snapshot::Received;
 use crate::raft::voters::{Voter, VoterSet};
@@ -178,7 +178,7 @@ impl ControllerCore {
         let mut recovery = recovery::recover(storage.clone(), &dir, &mut log, identity, voters, rng.next_u64(), now)?;
         let committed = std::mem::take(&mut recovery.replayed);
         let is_bootstrapped = committed.loader.image().metadata_version().is_some();
-        let bootstrap = if is_bootstrapped { Vec::new() } else { read_bootstrap(&**storage, log_dir)? };
+        let bootstrap = if is_bootstrapped { Some(Vec::new()) } else { read_bootstrap(&**storage, log_dir)? };
         let snapshot = recovery.snapshot;
         let mut raft_params = params.raft.clone();
         raft_params.seed = rng.next_u64();
@@ -198,6 +198,12 @@ impl ControllerCore {
                 node.log().end_offset()
             );
         }
+        if !is_bootstrapped && is_formatted_to_join(&**storage, log_dir) {
+            node.note_existing_cluster(ExistingCluster::FormattedToJoin);
+        } else if bootstrap.is_none() {
+            node.note_existing_cluster(ExistingCluster::RemovedMetadata);
+        }
+        let bootstrap = bootstrap.unwrap_or_else(bootstrap_records);
         node.tick(now)?;
         if node.is_sole_voter() {
             node.campaign()?;

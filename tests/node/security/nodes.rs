@@ -90,6 +90,7 @@ impl Quorum {
             credentials: users.iter().map(|user| (*user).to_owned()).collect(),
             controller_listener: "CONTROLLER".into(),
             initial_controllers: None,
+            is_joining: false,
             dynamic_quorum: false,
         };
         let (storage, now) = (DiskStorage::new(SyncMode::Ephemeral), SystemClock::new().now());

@@ -17,6 +17,7 @@ from .stage import BLOCKS, HOSTS, VOTERS, Machine, roles, write
 FIXED_LIST = "controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093"
 # Nodes must not time out while they wait for a quorum.
 TIMING = "echo initial.broker.registration.timeout.ms=600000 >>server.properties"
+WAITING = {"dynamic": "knows of no voters yet", "fixed": "is waiting for controllers [1]"}
 CHECKSUMS = "find /var/lib/ottla -type f -exec cksum {} + | sort"
 
 
@@ -55,7 +56,7 @@ def describe(machine: Machine, topic: str) -> str:
     return machine.run(f"kafka-topics --bootstrap-server d:9092 --describe --topic {topic}")
 
 
-def recover(home: Path, name: str, set_up: str, rejoin: str) -> None:
+def recover(home: Path, name: str, set_up: str) -> None:
     cluster, controllers = Machine(home / f"{name}-desk").run(f"{BLOCKS['ids']}echo $ID $CONTROLLERS").split()
     a, b, c, d = (
         Machine(home / f"{name}-{host}", ID=cluster, CONTROLLERS=controllers, NODE=str(node), HOST=host)
@@ -91,15 +92,18 @@ def recover(home: Path, name: str, set_up: str, rejoin: str) -> None:
     assert "has no metadata" in b.read("out.errors")
 
     told = a.run(BLOCKS["recover"])
-    assert rejoin.splitlines()[-1].replace('"$ID"', cluster) + "\n" in told, told
+    assert BLOCKS["rejoin"].splitlines()[-1].replace('"$ID"', cluster) + "\n" in told, told
     assert a.run("ls /var/lib/ottla/__cluster_metadata-0.*-stray/quorum-state")
+    # One controller rejoins with an empty disk, and the other with a formatted one.
+    c.run("rm -r /var/lib/ottla")
     for machine in (b, c):
-        machine.run(rejoin)
+        machine.run(BLOCKS["rejoin"])
     with contextlib.ExitStack() as nodes:
-        # The manual's order: the empty controllers would form a new quorum if the recovered one refused connections.
-        nodes.enter_context(launched(a))
-        assert eventually(lambda: listens("a", 9093))
-        nodes.enter_context(launched(b, c, d))
+        # The empty controllers start first, and must wait although the recovered one refuses connections.
+        nodes.enter_context(launched(b, c))
+        for machine in (b, c):
+            machine.wait_for(WAITING[name])
+        nodes.enter_context(launched(a, d))
         wait_until_served(a, b, c, d)
         for machine in (b, c) if name == "dynamic" else ():
             appoint(machine)
@@ -117,10 +121,9 @@ def appoint(machine: Machine) -> None:
 
 
 def test_a_dynamic_quorum_is_recovered_from_one_controller(home: Path) -> None:
-    recover(home, "dynamic", BLOCKS["node"], BLOCKS["rejoin"])
+    recover(home, "dynamic", BLOCKS["node"])
 
 
 def test_a_fixed_list_is_recovered_from_one_controller(home: Path) -> None:
     set_up = BLOCKS["node"].replace("controller.quorum.bootstrap.servers=a:9093,b:9093,c:9093", FIXED_LIST)
-    rejoin = BLOCKS["rejoin"].replace(" --no-initial-controllers", "")
-    recover(home, "fixed", set_up.replace(' -I "$CONTROLLERS"', ""), rejoin)
+    recover(home, "fixed", set_up.replace(' -I "$CONTROLLERS"', ""))

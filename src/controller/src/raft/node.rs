@@ -36,6 +36,7 @@ use crate::raft::store::{Store, batch_of};
 use crate::raft::voters::{ControlState, Voter, VoterSet};
 use crate::raft::wire::PeerMessage;
 use bootstrap::BootstrapState;
+pub use bootstrap::ExistingCluster;
 use bytes::Bytes;
 pub use description::{QuorumDescription, VoterDescription};
 use membership::{Change, node_id};

@@ -4,7 +4,7 @@
 use super::voters::DynamicVoters;
 use super::{Rejected, credentials, features, reject};
 use crate::activation::level_records;
-use crate::raft::format::write_bootstrap;
+use crate::raft::format::{metadata_partition_dir, write_bootstrap, write_joining};
 use crate::raft::voters::VoterSet;
 use ottla_base::clock::Now;
 use ottla_base::ids::random_uuid;
@@ -37,6 +37,8 @@ pub struct Formatter {
     pub credentials: Vec<String>,
     pub controller_listener: String,
     pub initial_controllers: Option<DynamicVoters>,
+    /// `--no-initial-controllers`: the node joins a quorum that exists.
+    pub is_joining: bool,
     /// Whether the quorum is dynamic, which means that `controller.quorum.voters` is empty.
     pub dynamic_quorum: bool,
 }
@@ -87,10 +89,11 @@ impl Formatter {
         let empty: Vec<PathBuf> = in_java_hash_map_order(
             ensemble.dirs.iter().filter(|(_, state)| **state == MetaState::Empty).map(|(dir, _)| dir.clone()).collect(),
         );
+        if empty.is_empty() && unreadable && ensemble.formatted().next().is_none() {
+            return reject("No available log directories to format.");
+        }
+        self.mark_joining(storage, &ensemble)?;
         if empty.is_empty() {
-            if unreadable && ensemble.formatted().next().is_none() {
-                return reject("No available log directories to format.");
-            }
             out.push_str("All of the log directories are already formatted.\n");
             return Ok(());
         }
@@ -102,6 +105,23 @@ impl Formatter {
         );
         for dir in empty {
             self.format(storage, &dir, &records, release, now, rng, out, &mut ensemble)?;
+        }
+        Ok(())
+    }
+
+    /// Keeps a joining controller without metadata from bootstrapping a quorum with its configured voters. This precedes
+    /// `meta.properties`, so that an interrupted command leaves no directory that could. A controller of a dynamic
+    /// quorum knows no voters, and needs no mark.
+    fn mark_joining(&self, storage: &dyn Storage, ensemble: &MetaPropertiesEnsemble) -> Result<(), Rejected> {
+        let dir = &self.metadata_log_dir;
+        let has_no_metadata = match ensemble.dirs.get(dir) {
+            Some(MetaState::Empty) => true,
+            Some(MetaState::Formatted(_)) => !storage.exists(&metadata_partition_dir(dir)),
+            Some(MetaState::Error(_)) | None => false,
+        };
+        if self.is_joining && self.is_controller && !self.dynamic_quorum && has_no_metadata {
+            write_joining(storage, dir)
+                .map_err(|error| Rejected(format!("Cannot format {}: {error}", dir.display())))?;
         }
         Ok(())
     }

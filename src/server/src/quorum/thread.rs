@@ -24,6 +24,7 @@ use ottla_config::{BrokerConfig, Key, keys};
 use ottla_controller::activation::bootstrap_records;
 use ottla_controller::core::{ControllerCore, ControllerError, CoreParams};
 use ottla_controller::raft::format::{metadata_partition_dir, write_bootstrap};
+use ottla_controller::raft::node::ExistingCluster;
 use ottla_controller::raft::recovery::Identity;
 use ottla_controller::raft::served_log::LastPoll;
 use ottla_controller::raft::voters::{Voter, VoterSet};
@@ -148,7 +149,7 @@ impl ControllerThread {
         let (inbox, incoming) = ControllerInbox::new(Arc::clone(&start.dialer));
         let mut core = ControllerCore::open(start.core_params(&disk_retry), start.clock.now(), start.rng)?;
         if start.has_partitions {
-            core.node().note_partitions();
+            core.node().note_existing_cluster(ExistingCluster::Partitions);
         }
         let image = Arc::new(core.image_with_first_users());
         let listener = quorum.default_listener.clone();

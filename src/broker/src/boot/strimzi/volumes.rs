@@ -179,6 +179,7 @@ impl<'a> Volumes<'a> {
             credentials: Vec::new(),
             controller_listener: config.controller_listener_names.first().cloned().unwrap_or_default(),
             initial_controllers: None,
+            is_joining: false,
             dynamic_quorum: false,
         })
     }

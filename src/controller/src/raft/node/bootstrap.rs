@@ -5,8 +5,10 @@
 //! member, and the candidate then joins (`joining`). Both take one round trip, so a new cluster is not delayed. A voter
 //! that accepts connections but does not respond is given [`BOOTSTRAP_TIMEOUT_MS`].
 //!
-//! A node that has partitions knows that its cluster is not new. It waits for the response of every voter, without a
-//! limit, because a new quorum would make its partitions stray.
+//! A node may have evidence that its cluster is not new: it has partitions, its metadata was removed, or it was
+//! formatted to join a quorum (`raft/format.rs`). Such a node neither campaigns nor votes until every other voter has
+//! reported that it is empty too, without a time limit. A voter with metadata never reports that, so the controllers
+//! that rejoin after a recovery cannot bootstrap a quorum before the survivor starts.
 //!
 //! A running controller with a different voter list drops these pre-votes. A waiting candidate therefore also sends a
 //! greeting request to the silent voters, to which every controller responds.
@@ -19,6 +21,7 @@ use crate::raft::wire::{MessageKind, PeerMessage, VoterStatus};
 use ottla_base::clock::Now;
 use raft::StateRole;
 use std::collections::BTreeMap;
+use std::fmt;
 
 /// How long a bootstrap waits for a voter that accepts connections but is silent. It may be loading its metadata, or be
 /// a proxy with nothing behind it.
@@ -41,8 +44,27 @@ pub(super) struct BootstrapState {
     /// The last node that sent a message with the status `Member`.
     member: Option<i32>,
     next_warning_ms: Option<u64>,
-    /// Whether this node's log directories had partitions at startup.
-    has_partitions: bool,
+    existing_cluster: Option<ExistingCluster>,
+}
+
+/// The evidence that an empty voter belongs to a cluster that has had metadata.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ExistingCluster {
+    /// The node's log directories had partitions at startup.
+    Partitions,
+    /// The metadata directory is formatted, but does not have the bootstrap records that formatting writes.
+    RemovedMetadata,
+    FormattedToJoin,
+}
+
+impl fmt::Display for ExistingCluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            ExistingCluster::Partitions => "It has partitions",
+            ExistingCluster::RemovedMetadata => "Its __cluster_metadata-0 was removed",
+            ExistingCluster::FormattedToJoin => "It was formatted with --no-initial-controllers",
+        })
+    }
 }
 
 impl RaftNode {
@@ -61,14 +83,14 @@ impl RaftNode {
 
     /// Notes that a node refuses connections. Call [`RaftNode::tick`] next.
     pub fn absent(&mut self, node_id: i32, now: Now) {
-        if !self.bootstrap.has_partitions {
+        if self.bootstrap.existing_cluster.is_none() {
             self.clear(node_id, now);
         }
     }
 
-    /// Notes that this node's log directories have partitions, so some voter has had metadata.
-    pub fn note_partitions(&mut self) {
-        self.bootstrap.has_partitions = true;
+    /// Notes that some voter has had metadata. Call it before the first message or [`RaftNode::absent`].
+    pub fn note_existing_cluster(&mut self, evidence: ExistingCluster) {
+        self.bootstrap.existing_cluster = Some(evidence);
     }
 
     /// Whether this empty voter would bootstrap a quorum, if the silent voters were known to be empty too.
@@ -114,9 +136,12 @@ impl RaftNode {
 
     /// The other voters that may have metadata.
     fn awaited(&self, now: Now) -> Vec<i32> {
-        let is_cleared = |id: &i32| {
-            self.bootstrap.empty_or_absent_ms.get(id).is_some_and(|at| now.mono_ms.saturating_sub(*at) <= FRESH_MS)
-        };
+        self.not_cleared_since(now.mono_ms.saturating_sub(FRESH_MS))
+    }
+
+    /// The other voters that have not been found empty or absent since this time.
+    fn not_cleared_since(&self, since_ms: u64) -> Vec<i32> {
+        let is_cleared = |id: &i32| self.bootstrap.empty_or_absent_ms.get(id).is_some_and(|at_ms| *at_ms >= since_ms);
         let ids = self.control.voters.iter().map(|voter| voter.id);
         ids.filter(|id| *id != self.identity.node_id && !is_cleared(id)).collect()
     }
@@ -125,16 +150,25 @@ impl RaftNode {
         !self.joining && !self.has_entries() && self.raw.raft.state == StateRole::PreCandidate
     }
 
-    /// Whether a message is a pre-vote that must not count yet.
-    pub(super) fn is_early_pre_vote(&mut self, message: &PeerMessage, now: Now) -> bool {
-        let is_granted = message.kind == MessageKind::RequestPreVoteResponse && !message.reject;
-        if !is_granted || !self.is_empty_candidate() || self.has(Bug::VotesWithEmptyDisk) {
+    /// Whether a message would advance a bootstrap that must still wait for other voters.
+    pub(super) fn is_early_for_bootstrap(&mut self, message: &PeerMessage, now: Now) -> bool {
+        if self.joining || self.has_entries() || self.has(Bug::VotesWithEmptyDisk) {
             return false;
         }
-        let awaited = self.awaited(now);
-        if awaited.is_empty() {
-            return false;
-        }
+        let awaited = match message.kind {
+            MessageKind::RequestPreVoteResponse if !message.reject && self.is_empty_candidate() => self.awaited(now),
+            // The candidate may have no such evidence. Older reports count here, because only a candidate gets fresh
+            // ones from all voters at once.
+            MessageKind::RequestPreVote | MessageKind::RequestVote if self.bootstrap.existing_cluster.is_some() => {
+                self.not_cleared_since(0)
+            }
+            _ => return false,
+        };
+        !awaited.is_empty() && self.keeps_waiting(&awaited, now)
+    }
+
+    /// Notes that the bootstrap waits for these voters. Returns false once that wait has timed out.
+    fn keeps_waiting(&mut self, awaited: &[i32], now: Now) -> bool {
         // After a time without pre-votes the wait begins again, because there was no majority meanwhile.
         let pause_ms_max =
             BOOTSTRAP_TIMEOUT_MS + self.params.election_ms_max().saturating_mul(self.election_backoff() as u64);
@@ -145,16 +179,19 @@ impl RaftNode {
         if wait.is_none() {
             self.bootstrap.next_warning_ms = None;
         }
-        if now.mono_ms.saturating_sub(first_ms) >= BOOTSTRAP_TIMEOUT_MS && !self.bootstrap.has_partitions {
+        if now.mono_ms.saturating_sub(first_ms) >= BOOTSTRAP_TIMEOUT_MS && self.bootstrap.existing_cluster.is_none() {
             return false;
         }
         if self.is_warning_due(now) {
-            let advice = if self.bootstrap.has_partitions {
-                "This node has partitions, which a new cluster would not know, so it serves nothing until then. Start \
-                 those controllers, with empty directories if their disks are lost."
-            } else {
-                "If they do not respond, a new cluster is bootstrapped without them. If the cluster is not new, stop \
-                 this controller now."
+            let advice = match self.bootstrap.existing_cluster {
+                Some(evidence) => &format!(
+                    "{evidence}, so the cluster may not be new, and it serves nothing until then. Start those \
+                     controllers, with empty directories if their disks are lost."
+                ),
+                None => {
+                    "If they do not respond, a new cluster is bootstrapped without them. If the cluster is not new, \
+                     stop this controller now."
+                }
             };
             tracing::warn!(
                 "This controller has no metadata, and is waiting for controllers {awaited:?} to report whether they \

@@ -41,7 +41,7 @@ impl RaftNode {
         self.note_status(&message, now);
         self.join_if_older(&message)?;
         self.join_if_restored(&message).map_err(|error| self.fail(error))?;
-        if self.has_diverged(from, &message) || self.is_early_pre_vote(&message, now) {
+        if self.has_diverged(from, &message) || self.is_early_for_bootstrap(&message, now) {
             return Ok(());
         }
         self.avoid_needless_snapshot(&mut message);
@@ -210,12 +210,6 @@ impl RaftNode {
         };
         let PeerMessage { index, log_term, commit, commit_term, reject_hint, .. } = *message;
         match message.kind {
-            // A leader of a recovered quorum has no entries from before the recovery. This one was elected without it.
-            MessageKind::Append
-                if message.term >= self.term() && log_term > 0 && index < log.store().marker().recovered_index =>
-            {
-                Some(log.store().marker().recovered_index)
-            }
             // A current leader has every committed entry. A deposed one may not.
             MessageKind::Append if message.term >= self.term() => {
                 let is_entry_other = |entry: &&Entry| {

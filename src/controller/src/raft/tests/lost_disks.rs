@@ -2,8 +2,12 @@
 
 use super::*;
 use crate::raft::checkpoint::SnapshotId;
+use crate::raft::node::ExistingCluster;
 use crate::raft::survivor::{OFFSET_MARGIN, PARTITION_EPOCH_MARGIN, PRODUCER_ID_MARGIN, Survivor};
+use crate::storage_tool::Formatter;
+use crate::storage_tool::features::from_version_string;
 use ottla_seed_runner::fault_points;
+use std::collections::BTreeMap;
 
 impl Quorum {
     fn core(&mut self, index: usize) -> &mut ControllerCore {
@@ -154,11 +158,11 @@ fn empty_voters_do_not_bootstrap_while_a_member_responds_late() {
 fn empty_voters_with_partitions_bootstrap_only_when_every_voter_has_reported_no_metadata() {
     let mut quorum = Quorum::new();
     quorum.cores[0] = None;
-    (1..3).for_each(|index| quorum.core(index).node().note_partitions());
+    (1..3).for_each(|index| quorum.core(index).node().note_existing_cluster(ExistingCluster::Partitions));
     quorum.run(60_000);
     assert_eq!(quorum.leader(), None);
     quorum.start(1);
-    quorum.core(0).node().note_partitions();
+    quorum.core(0).node().note_existing_cluster(ExistingCluster::Partitions);
     quorum.run(10_000);
     assert!(quorum.leader().is_some());
 }
@@ -233,6 +237,10 @@ fn with_survivor(is_dynamic: bool) -> (Quorum, usize) {
 /// Starts all voters, and runs until each has the survivor's metadata and something new.
 fn assert_quorum_resumes(quorum: &mut Quorum, survivor: usize) {
     (1..=3).for_each(|id| quorum.start(id));
+    assert_survivor_leads(quorum, survivor);
+}
+
+fn assert_survivor_leads(quorum: &mut Quorum, survivor: usize) {
     assert_eq!(quorum.elect(), survivor);
     for index in 0..3 {
         let time = now(quorum.at);
@@ -282,26 +290,113 @@ fn a_recovered_quorum_trusts_the_survivor_only_once() {
     assert_eq!(quorum.leader(), None);
 }
 
+/// How a controller's directory is prepared after a recovery.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Rejoin {
+    /// An empty disk is formatted with `--no-initial-controllers`.
+    NewDisk,
+    /// The same command runs on a formatted directory whose metadata was moved away. It has the layout of Kafka 4.3, so
+    /// its bootstrap records remain.
+    KeptDisk,
+    /// The metadata is moved away, and nothing else is done.
+    OnlyRemoved,
+    /// An empty disk is formatted as for a new cluster.
+    Unmarked,
+}
+
+impl Quorum {
+    fn prepare(&mut self, index: usize, rejoin: Rejoin) {
+        let disk = SimStorage::new();
+        let format = |is_joining| {
+            let formatter = Formatter {
+                node_id: index as i32 + 1,
+                is_controller: true,
+                cluster_id: "cluster".into(),
+                directories: vec![log_dir()],
+                metadata_log_dir: log_dir(),
+                release: (rejoin == Rejoin::KeptDisk).then(|| from_version_string("4.3", false).unwrap()),
+                levels: BTreeMap::new(),
+                unstable_features: false,
+                ignore_formatted: true,
+                credentials: Vec::new(),
+                controller_listener: "CONTROLLER".into(),
+                initial_controllers: None,
+                is_joining,
+                dynamic_quorum: self.static_voters.is_empty(),
+            };
+            formatter.run(&disk, now(0), &mut Rng::from_seed(0), &mut String::new(), &mut String::new()).unwrap();
+        };
+        format(rejoin == Rejoin::NewDisk);
+        let dir = metadata_partition_dir(&log_dir());
+        if matches!(rejoin, Rejoin::KeptDisk | Rejoin::OnlyRemoved) && disk.exists(&dir) {
+            disk.remove_dir_all(&dir).unwrap();
+        }
+        if rejoin == Rejoin::KeptDisk {
+            format(true);
+        }
+        disk.sync_dir(Path::new("/")).unwrap();
+        self.cores[index] = None;
+        self.disks[index] = disk;
+    }
+}
+
+const START_ORDERS: [[usize; 3]; 6] = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]];
+/// Longer than a bootstrap waits for a silent voter.
+const LONG_WAIT_MS: u64 = 35_000;
+
 #[test]
-fn a_survivor_that_starts_too_late_reports_the_new_quorum_and_keeps_its_metadata() {
+fn controllers_that_rejoin_form_no_empty_cluster_in_any_order() {
+    use Rejoin::*;
+    let preparations = [[NewDisk; 2], [KeptDisk; 2], [OnlyRemoved; 2], [NewDisk, Unmarked], [Unmarked, NewDisk]];
+    for is_dynamic in [false, true] {
+        let (mut quorum, survivor) = with_survivor(is_dynamic);
+        recover(&quorum.disks[survivor], survivor, is_dynamic, 0).unwrap();
+        let recovered = quorum.disks[survivor].fork();
+        for (order, rejoins) in START_ORDERS.into_iter().flat_map(|order| preparations.map(|it| (order, it))) {
+            quorum.cores.fill_with(|| None);
+            quorum.queue.clear();
+            quorum.disks[survivor] = recovered.fork();
+            (1..).zip(rejoins).for_each(|(next, rejoin)| quorum.prepare((survivor + next) % 3, rejoin));
+            for index in order {
+                quorum.start(index as i32 + 1);
+                quorum.run(2_000);
+                assert!(quorum.leader().is_none_or(|it| it == survivor), "{is_dynamic} {order:?} {rejoins:?}");
+            }
+            assert_survivor_leads(&mut quorum, survivor);
+        }
+    }
+}
+
+#[test]
+fn controllers_that_rejoin_wait_for_a_silent_survivor_and_across_a_power_failure() {
     let (mut quorum, survivor) = with_survivor(false);
     recover(&quorum.disks[survivor], survivor, false, 0).unwrap();
-    lose_others(&mut quorum, survivor);
-    (1..3).for_each(|next| quorum.start(((survivor + next) % 3) as i32 + 1));
-    quorum.elect();
-    quorum.start(survivor as i32 + 1);
-    // The survivor deposes the new leader, and would usually win the next election.
-    let is_its_campaign = |it: &PeerMessage| it.from == survivor as i32 + 1 && it.kind == MessageKind::RequestPreVote;
-    quorum.run_losing(10_000, is_its_campaign);
-    assert!(quorum.leader().is_some_and(|leader| leader != survivor));
-    assert!(!quorum.core(survivor).node().diverged_peers().is_empty());
-    assert!(quorum.knows(survivor, 101));
+    let others = [1, 2].map(|next| (survivor + next) % 3);
+    others.into_iter().for_each(|index| quorum.prepare(index, Rejoin::NewDisk));
+    let survivor_id = survivor as i32 + 1;
+    for seed in 0..2 {
+        others.into_iter().for_each(|index| quorum.disks[index].crash(&mut Rng::from_seed(seed)));
+        (1..=3).for_each(|id| quorum.start(id));
+        quorum.run_losing(LONG_WAIT_MS, |message| message.from == survivor_id || message.to == survivor_id);
+        assert_eq!(quorum.leader(), None);
+    }
+    assert_survivor_leads(&mut quorum, survivor);
+}
 
-    // The manual's remedy: empty the others again, without a second recovery.
-    quorum.cores.fill_with(|| None);
-    quorum.queue.clear();
-    lose_others(&mut quorum, survivor);
-    assert_quorum_resumes(&mut quorum, survivor);
+#[test]
+fn a_new_static_quorum_needs_a_majority_or_all_voters_if_they_were_formatted_to_join() {
+    for order in START_ORDERS {
+        for (rejoin, needed) in [(Rejoin::Unmarked, 2), (Rejoin::NewDisk, 3)] {
+            let mut quorum = Quorum::new();
+            (0..3).for_each(|index| quorum.prepare(index, rejoin));
+            for index in &order[..needed] {
+                quorum.run(2_000);
+                assert_eq!(quorum.leader(), None, "{order:?} {rejoin:?}");
+                quorum.start(*index as i32 + 1);
+            }
+            quorum.elect();
+        }
+    }
 }
 
 #[test]
