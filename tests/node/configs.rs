@@ -224,7 +224,7 @@ fn describing_an_invalid_resource_returns_an_error() {
 
 #[test]
 fn a_broker_shows_its_settings_and_hides_its_secrets() {
-    let broker = Broker::with(&["ssl.key.password=hunter2", "compression.type=lz4"]);
+    let broker = Broker::with(&["ssl.key.password=hunter2", "compression.type=lz4", "log.dir.margin.bytes=5"]);
     let mut client = broker.connect();
     let own = describe(&mut client, BROKER, "1", None);
     assert_eq!(own.error_code, 0);
@@ -238,6 +238,7 @@ fn a_broker_shows_its_settings_and_hides_its_secrets() {
     assert_eq!(shown("ssl.key.password"), (None, 4, false, true, 9));
     assert_eq!(shown("num.partitions"), (Some("1".into()), 5, true, false, 3));
     assert_eq!(shown("node.id"), (Some("1".into()), 4, true, false, 3));
+    assert_eq!(shown("log.dir.margin.bytes"), (Some("5".into()), 4, true, false, 0), "`ottla can-stop` reads it");
     assert!(!format!("{own:?}").contains("hunter2"));
     // The only cluster-wide default is `min.insync.replicas`.
     let cluster = describe(&mut client, BROKER, "", None);

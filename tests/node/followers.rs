@@ -365,6 +365,23 @@ fn a_broker_with_a_replica_out_of_sync_is_ready_and_not_in_sync() {
 }
 
 #[test]
+fn an_idle_broker_on_a_full_disk_is_not_in_sync_unless_it_has_the_only_replicas() {
+    let (dir, address) = (tempfile::tempdir().unwrap(), reserved_address());
+    let settings = ["broker.session.timeout.ms=600000", "log.dir.margin.bytes=1000000000000000"];
+    let options = Broker::options(dir.path(), &settings);
+    let broker = Broker::of(Options { admin_listener: Some(address.to_string()), ..options });
+    create(&mut broker.connect(), "alone", 1, &[]);
+    assert!(get(address, "/in-sync").starts_with("HTTP/1.1 200"));
+    let _follower = Follower::join(&broker);
+    replicated_on(&mut broker.connect(), "t", 1, [2, 1]);
+    wait_for("the reason", || {
+        let response = get(address, "/in-sync");
+        response.starts_with("HTTP/1.1 503") && response.contains("until disk space is freed in")
+    });
+    assert!(get(address, "/ready").starts_with("HTTP/1.1 200"));
+}
+
+#[test]
 fn the_probe_of_a_secured_broker_counts_replicas_without_naming_them() {
     let (dir, address) = (tempfile::tempdir().unwrap(), reserved_address());
     // The test acts on the open listeners, and a third one makes the node a secured one.

@@ -7,6 +7,7 @@
 use super::broker_config::{BrokerConfig, EffectiveBroker};
 use super::def::{ConfigDef, DynamicMode, Scope, Unit};
 use super::dynamic::{BrokerResource, DynamicConfigs, effective, static_originals, usable};
+use super::layers::LOG_DIR_MARGIN;
 use super::listeners::listener_suffix;
 use super::releases::TopicRules;
 use super::topic::TopicDefaults;
@@ -237,7 +238,8 @@ fn broker_entry(
     keep: impl Fn(&DescribedSynonym) -> bool,
 ) -> DescribedConfig {
     let def = broker_def(name);
-    let sensitive = def.is_none_or(ConfigDef::sensitive);
+    // Kafka hides every setting that it does not know, but `ottla can-stop` needs the margin.
+    let sensitive = def.is_none_or(ConfigDef::sensitive) && name != LOG_DIR_MARGIN;
     let mut synonyms = sources.synonyms(name, sensitive);
     synonyms.retain(keep);
     // The full name decides: a listener's key counts as read-only although its base key may be dynamic.

@@ -1,4 +1,4 @@
-"""`ottla can-stop` during a rolling restart, and without enough permissions."""
+"""`ottla can-stop` during a rolling restart, with a full disk, and without enough permissions."""
 
 from compat.harness import KAFKA, OTTLA, Cluster, same
 from compat.runner import Case
@@ -43,6 +43,24 @@ def a_node_can_stop_only_when_the_previous_one_is_back(_: Case) -> None:
 
 def apache_kafka_gets_the_same_verdicts(_: Case) -> None:
     check_rolling_restart(KAFKA)
+
+
+def a_replica_on_a_full_disk_does_not_count(_: Case) -> None:
+    with Cluster([OTTLA] * 3, [], SMALL) as cluster:
+        user, full = User(cluster.bootstrap), cluster.node(3)
+        user.tool(f"kafka-topics --create --topic orders --partitions 3 {REPLICATED}")
+        full.stop()
+        # No volume has this much space. Nothing is written, so the broker does not notice.
+        full.settings["log.dir.margin.bytes"] = "1000000000000000"
+        cluster.start(full)
+
+        def names_the_directory() -> bool:
+            done = user.run(f"{CAN_STOP} 1")
+            assert done.returncode != 0, done
+            return done.returncode == 3 and f"{full.data} of broker 3 is full" in done.stdout
+
+        DEADLINE.until("the reason", names_the_directory)
+        same(user.tool(f"{WAIT} 3"), "Node 3 can stop.\n")
 
 
 def a_hidden_topic_or_an_unknown_id_gives_no_verdict(_: Case) -> None:

@@ -29,6 +29,7 @@ CASES: dict[str, Callable[[Case], None]] = {
     "withheld": security.a_withheld_request_is_not_a_missing_permission,
     "admin-url": security.the_admin_url_adds_diagnoses_with_the_users_login,
     "can-stop": stopping.a_node_can_stop_only_when_the_previous_one_is_back,
+    "can-stop-full-disk": stopping.a_replica_on_a_full_disk_does_not_count,
     "can-stop-unknown": stopping.a_hidden_topic_or_an_unknown_id_gives_no_verdict,
     "can-stop-kafka": stopping.apache_kafka_gets_the_same_verdicts,
     "kafka": groups.apache_kafka_gets_the_same_findings,

@@ -5,7 +5,7 @@
 //! take whatever is released.
 
 use ottla_disk::{File, OpenMode, Storage};
-use ottla_storage::log_dirs::space::Volume;
+use ottla_storage::log_dirs::space::{FULL_BELOW_BYTES, Volume};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,8 +15,6 @@ const FILE_NAME: &str = "ottla-reserve";
 /// Startup needs a few blocks for metadata, and one for the producer snapshot of each recovered log.
 const BYTES: u64 = 6 << 20;
 const STEP_BYTES: usize = 32 << 10;
-/// A volume with less free space than this counts as full.
-const FULL_BELOW_BYTES: u64 = 1 << 20;
 
 /// Frees the entire reserve before startup writes anything.
 pub(super) fn release(storage: &dyn Storage, metadata_dir: &Path) {

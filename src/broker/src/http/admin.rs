@@ -92,7 +92,20 @@ pub(crate) fn open(
     let queries = Arc::new(Semaphore::new(QUERIES_MAX));
     let large_bodies = Arc::new(Semaphore::new(LARGE_BODIES_MAX));
     let (node, changes) = (Arc::clone(node), repeats::Changes::default());
-    let admin = Arc::new(Admin { node, hosts, data, metrics, controls, ui, logins, changes, queries, large_bodies });
+    let disk_meter = probes::DiskMeter::default();
+    let admin = Arc::new(Admin {
+        node,
+        hosts,
+        data,
+        metrics,
+        controls,
+        ui,
+        logins,
+        changes,
+        queries,
+        large_bodies,
+        disk_meter,
+    });
     let serve = move |stream, connection| serve(stream, connection, Arc::clone(&admin));
     tokio::spawn(boxed(Acceptor::new(sockets)?.serve_each(CONNECTIONS_MAX, AllBusy::EvictOldest, serve)));
     Ok(())
@@ -110,6 +123,7 @@ struct Admin {
     changes: repeats::Changes,
     queries: Arc<Semaphore>,
     large_bodies: Arc<Semaphore>,
+    disk_meter: probes::DiskMeter,
 }
 
 /// Serves a connection, which is busy while it runs a control.
@@ -140,7 +154,7 @@ impl Admin {
             // A failed probe restarts the node, so every caller gets the status. The body is omitted because it can
             // name topics.
             Err(RejectedRequest { path, .. }) if probes::PATHS.contains(&path.as_str()) => {
-                return http::text(probes::respond(&self.node, &path, &anonymous()).0, "");
+                return http::text(probes::respond(&self.node, &path, &anonymous(), &self.disk_meter).await.0, "");
             }
             Err(rejected) => return rejected.rejection.response(),
         };
@@ -157,7 +171,7 @@ impl Admin {
                 http::text(StatusCode::METHOD_NOT_ALLOWED, "the method must be GET or HEAD\n")
             }
             _ if probes::PATHS.contains(&path) => {
-                let (status, text) = probes::respond(&self.node, path, &anonymous());
+                let (status, text) = probes::respond(&self.node, path, &anonymous(), &self.disk_meter).await;
                 http::text(status, text)
             }
             _ if file.is_some() && pandaproxy::is_startup_check(&self.node, &request) => {

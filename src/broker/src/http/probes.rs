@@ -1,24 +1,63 @@
-//! The probes `/health`, `/ready` and `/in-sync`. They read only memory, so a hung disk cannot delay a response.
+//! The probes `/health`, `/ready` and `/in-sync`. They read only memory, so a hung disk cannot delay a response. The
+//! exception is `/in-sync`, which briefly waits for a measurement of the free disk space.
 
 use super::corruption::corrupt_replicas;
 use super::reader::Reader;
 use hyper::StatusCode;
 use ottla_metadata::acl::Resource;
+use ottla_net::time;
 use ottla_replication::broker_lifecycle::Phase;
 use ottla_replication::progress::Pace;
 use ottla_server::node::Node;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::sync::Mutex;
 
 /// An alias of `/ready`, for health checks written for Redpanda.
 const REDPANDA_READY: &str = "/v1/status/ready";
 pub(crate) const PATHS: [&str; 4] = ["/health", "/ready", "/in-sync", REDPANDA_READY];
 
+/// How long `/in-sync` waits for a measurement, before it uses the last one.
+const MEASUREMENT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Measures the volumes for `/in-sync`. An idle broker does not notice by itself that one has filled up.
+#[derive(Debug, Default)]
+pub(super) struct DiskMeter {
+    /// Held during a measurement, so that a hung disk blocks only one thread.
+    turn: Arc<Mutex<()>>,
+}
+
+impl DiskMeter {
+    async fn measure(&self, node: &Node) {
+        let directories = node.replicas.directories();
+        let online = directories.indexes().filter(|directory| !directories.is_offline(*directory));
+        let spaces = Vec::from_iter(online.map(|directory| Arc::clone(directories.space(directory))));
+        let measured = async {
+            let turn = Arc::clone(&self.turn).lock_owned().await;
+            let measure = move || {
+                for space in spaces {
+                    space.measure();
+                }
+                drop(turn);
+            };
+            tokio::task::spawn_blocking(measure).await
+        };
+        _ = time::timeout(MEASUREMENT_TIMEOUT, measured).await;
+    }
+}
+
 /// Returns the status and the text for one of [`PATHS`].
-pub(super) fn respond(node: &Node, path: &str, reader: &Reader) -> (StatusCode, String) {
+pub(super) async fn respond(node: &Node, path: &str, reader: &Reader, meter: &DiskMeter) -> (StatusCode, String) {
+    if path == "/in-sync" && why_not_ready(node).is_none() {
+        meter.measure(node).await;
+    }
     let (why_not, yes) = match path {
         "/ready" => (why_not_ready(node), "ready"),
         REDPANDA_READY => (why_not_ready(node), r#"{"status":"ready"}"#),
-        "/in-sync" => (why_not_ready(node).or_else(|| why_not_in_sync(node, reader)), "in sync"),
+        "/in-sync" => {
+            (why_not_ready(node).or_else(|| why_full(node)).or_else(|| why_not_in_sync(node, reader)), "in sync")
+        }
         _ => (None, "ok"),
     };
     match why_not {
@@ -50,6 +89,23 @@ pub(crate) fn why_not_ready(node: &Node) -> Option<String> {
         let is_fenced = node.metadata.image().broker(node.id).is_none_or(|broker| broker.fenced);
         is_fenced.then(|| with_cause("the broker is fenced"))
     }
+}
+
+/// Checks for replicas on a full disk, which leave the ISR only after a delay. The last member of an ISR stays, and is
+/// ignored: the node must become available, so that a client can free disk space.
+fn why_full(node: &Node) -> Option<String> {
+    let directories = node.replicas.directories();
+    let full = directories.indexes().filter(|directory| directories.space(*directory).is_short_of_space());
+    let paths = Vec::from_iter(full.map(|directory| directories.path(directory).display().to_string()));
+    if paths.is_empty() {
+        return None;
+    }
+    let image = node.metadata.image_full();
+    let is_affected = node.replicas.all().iter().any(|replica| {
+        let partition = image.partition(replica.topic_id, replica.index);
+        directories.is_short_of_space_for(replica) && partition.is_some_and(|it| it.isr.iter().any(|id| *id != node.id))
+    });
+    is_affected.then(|| format!("replicas cannot be written until disk space is freed in {}", paths.join(", ")))
 }
 
 /// Returns why `/in-sync` fails, if it does. A rolling restart waits for this probe before it stops the next node.

@@ -1,7 +1,8 @@
 //! What `ottla can-stop` has read from the cluster, or why it could not. Plain data.
 
 use super::gaps::{Cause, Failure};
-use super::snapshot::Topic;
+use super::snapshot::{BrokerSettings, Disk, Topic};
+use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_client::TopicPartition;
 use ottla_client::admin::quorum::QuorumState;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,8 +24,15 @@ pub(super) struct Observation {
 pub(super) struct BrokerView {
     /// The partitions with a replica on the node that is to stop, from this broker's own metadata and settings.
     pub topics: BTreeMap<String, Topic>,
-    /// The partitions whose logs this broker has open.
-    pub logs: BTreeSet<TopicPartition>,
+    pub disks: Vec<Disk>,
+    pub settings: BrokerSettings,
+}
+
+impl BrokerView {
+    /// Returns the partitions whose logs this broker has open.
+    pub(super) fn logs(&self) -> impl Iterator<Item = &TopicPartition> {
+        self.disks.iter().flat_map(|disk| &disk.partitions).filter(|it| it.topic != CLUSTER_METADATA_TOPIC)
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -52,6 +60,11 @@ pub(super) enum Unknown {
     UnlistedLog(TopicPartition),
     /// This topic's `min.insync.replicas` was not reported.
     NoMinIsr(String),
+    /// The verdict depends on a log directory whose free space was not reported.
+    NoFreeSpace {
+        broker: i32,
+        path: String,
+    },
 }
 
 impl Unknown {
@@ -85,6 +98,11 @@ impl fmt::Display for Unknown {
                 write!(f, "it has a log of {partition}, which the metadata does not list")
             }
             Unknown::NoMinIsr(topic) => write!(f, "min.insync.replicas of topic {topic} was not reported"),
+            Unknown::NoFreeSpace { broker, path } => write!(
+                f,
+                "that depends on log directory {path} of broker {broker}, which does not report its free space. Check \
+                 that volume yourself"
+            ),
         }
     }
 }

@@ -114,6 +114,10 @@ pub(super) struct BrokerSettings {
     pub offsets_replication_factor: Option<usize>,
     pub transactions_replication_factor: Option<usize>,
     pub transaction_timeout_ms_max: Option<i64>,
+    /// Ottla's `log.dir.margin.bytes`, if it is set.
+    pub margin_bytes: Option<u64>,
+    /// The directory of the metadata log as it is configured, so it may be relative.
+    pub metadata_dir: Option<String>,
 }
 
 #[derive(Clone, Debug, Default)]

@@ -16,6 +16,8 @@ use ottla_disk::Space;
 const MARGIN_BYTES_MIN: u64 = 4 << 20;
 /// The maximum default margin, so that a large volume that other programs have nearly filled still accepts writes.
 const MARGIN_BYTES_MAX: u64 = 128 << 20;
+/// A volume with less free space than this has none left, not even for metadata and internal topics.
+pub const FULL_BELOW_BYTES: u64 = 1 << 20;
 /// The most that is written between two measurements. Other programs may write to the volume too.
 const CREDIT_BYTES_MAX: u64 = 64 << 20;
 /// How long a measurement is valid, for the same reason.
@@ -47,6 +49,11 @@ impl Volume {
     /// Returns how many bytes must be free before a short directory accepts users' records again.
     pub fn resume_bytes(self) -> u64 {
         self.margin_bytes.saturating_add(self.margin_bytes / 2)
+    }
+
+    /// Returns how many bytes must be free for a directory to accept the records of `topic`, even if it has been short.
+    pub fn bytes_needed_by(self, topic: &str) -> u64 {
+        if may_use_margin(topic) { FULL_BELOW_BYTES } else { self.resume_bytes().max(FULL_BELOW_BYTES) }
     }
 
     /// Whether a move, a repair or a compaction may write `bytes` more. A copy can wait, so it stops before producers

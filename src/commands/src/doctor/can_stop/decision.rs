@@ -2,11 +2,12 @@
 //!
 //! A killed node stays in the ISRs until its session expires, and a broker's metadata may be out of date. Therefore:
 //! - A node counts only if it has caught up with the active controller during the observation.
-//! - A replica counts only if its broker also responds, and has the log open.
+//! - A replica counts only if its broker also responds, has the log open, and has disk space for it (`disks`).
 //! - Each such broker's view is judged, and the worst one decides.
 //!
 //! Eligible leader replicas (KIP-966) do not count. They can become leaders, but writes need a full enough ISR.
 
+use super::disks::{DiskFault, Disks, Unmeasured};
 use crate::doctor::observation::{BrokerView, Observation, Reassignment, Unknown};
 use crate::doctor::snapshot::{Leader, Partition};
 use crate::words::{counted, some_of};
@@ -29,6 +30,8 @@ pub(super) enum Obstacle {
     Partitions(Shortage, Vec<TopicPartition>),
     /// Explains why the replicas of a broker that others wait for do not count.
     Broker(i32, String),
+    /// Explains why a voter, or some replicas of a responding broker, do not count.
+    Disk(DiskFault),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,13 +50,32 @@ enum Loss {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Remedy {
     MoreReplicas,
-    /// The replicas of these brokers must get in sync.
+    /// The replicas of these brokers must get in sync, or get disk space.
     Brokers(Vec<i32>),
     Reassignment,
 }
 
 /// Returns nothing if the node can stop. The partitions of `allowed_topics` may become unavailable.
 pub(super) fn obstacles(seen: &Observation, allowed_topics: &BTreeSet<String>) -> Result<Vec<Obstacle>, Unknown> {
+    let certain = obstacles_assuming(seen, allowed_topics, Unmeasured::HasSpace)?;
+    if !certain.is_empty() {
+        return Ok(certain);
+    }
+    for possible in obstacles_assuming(seen, allowed_topics, Unmeasured::IsFull)? {
+        if let Obstacle::Disk(fault) = possible
+            && fault.is_unmeasured()
+        {
+            return Err(Unknown::NoFreeSpace { broker: fault.broker, path: fault.path });
+        }
+    }
+    Ok(certain)
+}
+
+fn obstacles_assuming(
+    seen: &Observation,
+    allowed_topics: &BTreeSet<String>,
+    unmeasured: Unmeasured,
+) -> Result<Vec<Obstacle>, Unknown> {
     let [before, after] = &seen.quorum;
     if (before.leader_id, before.leader_epoch) != (after.leader_id, after.leader_epoch) {
         return Err(Unknown::Election);
@@ -66,9 +88,19 @@ pub(super) fn obstacles(seen: &Observation, allowed_topics: &BTreeSet<String>) -
     let views = BTreeMap::from_iter(responding.filter(|(id, _)| current.contains(id)));
     check_completeness(seen, &views)?;
 
-    let mut obstacles = Vec::from_iter(quorum(after, seen.node, is_current));
+    let disks = |broker: i32| views.get(&broker).map(|view| Disks { broker, view, unmeasured });
+    let metadata_fault = |id: i32| disks(id)?.metadata_fault();
+    let can_vote = |it: &ReplicaState| is_current(it) && metadata_fault(it.replica_id.0).is_none();
+    let mut obstacles = Vec::from_iter(quorum(after, seen.node, can_vote));
+    let mut faults = BTreeSet::new();
+    if let [Obstacle::Quorum { behind, .. }] = &obstacles[..] {
+        faults.extend(behind.iter().filter_map(|id| metadata_fault(*id)));
+    }
+    let can_write = |id: i32, partition: &TopicPartition| disks(id).is_some_and(|disks| disks.can_write(partition));
     let mut alike = BTreeMap::<Shortage, Vec<TopicPartition>>::new();
-    for (partition, shortage) in shortages(seen, &views, allowed_topics)? {
+    for (partition, (shortage, replicas)) in shortages(seen, &views, allowed_topics, can_write)? {
+        let others = replicas.iter().filter(|id| **id != seen.node).filter_map(|id| disks(*id));
+        faults.extend(others.flat_map(|disks| disks.faults_of(&partition)));
         alike.entry(shortage).or_default().push(partition);
     }
     let awaited = BTreeSet::from_iter(alike.keys().flat_map(|it| match &it.remedy {
@@ -84,6 +116,7 @@ pub(super) fn obstacles(seen: &Observation, allowed_topics: &BTreeSet<String>) -
         };
         Obstacle::Broker(id, why.to_owned())
     }));
+    obstacles.extend(faults.into_iter().map(Obstacle::Disk));
     Ok(obstacles)
 }
 
@@ -102,7 +135,7 @@ fn check_completeness(seen: &Observation, views: &BTreeMap<i32, &BrokerView>) ->
     );
     match seen.brokers.get(&seen.node) {
         Some(Err(why)) => Err(Unknown::NodeUnread(why.clone())),
-        Some(Ok(own)) => match own.logs.iter().find(|it| !listed.contains(&(it.topic.as_str(), it.partition))) {
+        Some(Ok(own)) => match own.logs().find(|it| !listed.contains(&(it.topic.as_str(), it.partition))) {
             Some(partition) => Err(Unknown::UnlistedLog(partition.clone())),
             None => Ok(()),
         },
@@ -115,28 +148,30 @@ fn check_completeness(seen: &Observation, views: &BTreeMap<i32, &BrokerView>) ->
 }
 
 /// A broker needs the majority too, because only the active controller can move its leaders.
-fn quorum(state: &QuorumState, node: i32, is_current: impl Fn(&ReplicaState) -> bool) -> Option<Obstacle> {
+fn quorum(state: &QuorumState, node: i32, can_vote: impl Fn(&ReplicaState) -> bool) -> Option<Obstacle> {
     let others = || state.current_voters.iter().filter(|it| it.replica_id.0 != node);
-    let behind = Vec::from_iter(others().filter(|it| !is_current(it)).map(|it| it.replica_id.0));
+    let behind = Vec::from_iter(others().filter(|it| !can_vote(it)).map(|it| it.replica_id.0));
     let (voter_count, remaining) = (state.current_voters.len(), others().count() - behind.len());
     (remaining <= voter_count / 2).then_some(Obstacle::Quorum { voter_count, remaining, behind })
 }
 
-fn shortages(
+/// Returns the worst shortage of each partition, with the partition's replicas.
+fn shortages<'a>(
     seen: &Observation,
-    views: &BTreeMap<i32, &BrokerView>,
+    views: &BTreeMap<i32, &'a BrokerView>,
     allowed_topics: &BTreeSet<String>,
-) -> Result<BTreeMap<TopicPartition, Shortage>, Unknown> {
-    let mut worst = BTreeMap::<TopicPartition, Shortage>::new();
+    can_write: impl Fn(i32, &TopicPartition) -> bool,
+) -> Result<BTreeMap<TopicPartition, (Shortage, &'a [i32])>, Unknown> {
+    let mut worst = BTreeMap::<TopicPartition, (Shortage, &[i32])>::new();
     for (name, topic) in views.values().flat_map(|it| &it.topics).filter(|(name, _)| !allowed_topics.contains(*name)) {
         let min_isr = topic.min_isr.ok_or_else(|| Unknown::NoMinIsr(name.clone()))?;
         for partition in &topic.partitions {
             let name = TopicPartition::new(name, partition.index);
-            let serves = |id: i32| views.get(&id).is_some_and(|view| view.logs.contains(&name));
+            let serves = |id: i32| can_write(id, &name);
             if let Some(found) = shortage(seen.node, partition, min_isr, seen.reassignments.get(&name), serves)
-                && worst.get(&name).is_none_or(|known| found < *known)
+                && worst.get(&name).is_none_or(|(known, _)| found < *known)
             {
-                worst.insert(name, found);
+                worst.insert(name, (found, &partition.replicas));
             }
         }
     }
@@ -181,7 +216,7 @@ impl fmt::Display for Obstacle {
                 let (voters, majority) = (counted(voter_count, "voter"), voter_count / 2 + 1);
                 write!(f, "The quorum would have {remaining} of {voters}, and needs {majority}. ")?;
                 match remaining + behind.len() >= majority {
-                    true => write!(f, "These voters are down or lagging: {}.", some_of(behind)),
+                    true => write!(f, "These voters are down, lagging or out of disk space: {}.", some_of(behind)),
                     false => f.write_str("Only a quorum of three or more survives the loss of a voter."),
                 }
             }
@@ -197,12 +232,17 @@ impl fmt::Display for Obstacle {
                          outage with --allow-topic.",
                     ),
                     Remedy::Brokers(ids) => {
-                        write!(f, "The replicas on these brokers are not in sync: {}.", some_of(ids))
+                        write!(
+                            f,
+                            "The replicas on these brokers cannot be written, or are not in sync: {}.",
+                            some_of(ids)
+                        )
                     }
                     Remedy::Reassignment => f.write_str("That happens as soon as a running reassignment ends."),
                 }
             }
             Obstacle::Broker(id, why) => write!(f, "Broker {id} does not count, because {why}."),
+            Obstacle::Disk(fault) => fault.fmt(f),
         }
     }
 }

@@ -8,6 +8,7 @@
 //! - An observation that is incomplete never gives a yes.
 
 mod decision;
+mod disks;
 #[cfg(test)]
 mod tests;
 

@@ -2,16 +2,15 @@
 
 use super::link::{Link, concurrently};
 use super::{NoCluster, brokers, controller, open_bootstrap, topics, visibility};
-use crate::doctor::gaps::{Cause, Failure, Gaps};
+use crate::doctor::gaps::{Cause, Failure, Gap, Gaps};
 use crate::doctor::observation::{BrokerView, Observation, Reassignment, Unknown};
 use crate::doctor::permission::Permission;
-use crate::doctor::snapshot::{Broker, Topic};
+use crate::doctor::snapshot::{Broker, BrokerSettings, Topic};
 use ottla_base::errors::codes;
-use ottla_base::ids::CLUSTER_METADATA_TOPIC;
 use ottla_client::admin::quorum::QuorumState;
 use ottla_client::{Config, Node, TopicPartition};
 use ottla_net::time;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The time in which every running node fetches metadata several times, and in which one that was just asked to stop
@@ -66,18 +65,16 @@ async fn view_or_why(
         let fault = broker.fault.map(|it| it.to_string()).unwrap_or_default();
         return Ok((at.id, Err(format!("{} {fault}", broker.address))));
     };
-    match view(&mut link, at.id, node).await {
+    match view(&mut link, at.id, broker.settings.unwrap_or_default(), node).await {
         Err(cause) if cause.failure() != Some(Failure::Failed) => Err(cause),
         view => Ok((at.id, view.map_err(|cause| cause.to_string()))),
     }
 }
 
-async fn view(link: &mut Link, id: i32, node: i32) -> Result<BrokerView, Cause> {
+async fn view(link: &mut Link, id: i32, settings: BrokerSettings, node: i32) -> Result<BrokerView, Cause> {
     let gaps = Gaps::default();
     let disks = brokers::disks(link, id, &gaps).await;
-    let logs = disks.into_iter().flat_map(|it| it.partitions).filter(|it| it.topic != CLUSTER_METADATA_TOPIC);
-    let logs = BTreeSet::from_iter(logs);
-    let mut topics = BTreeMap::new();
+    let mut view = BrokerView { topics: BTreeMap::new(), disks, settings };
     for topic in topics::metadata(link, None).await?.topics {
         if topic.error_code != codes::UNKNOWN_TOPIC_OR_PARTITION {
             Cause::check(topic.error_code, Permission::DescribeTopic)?;
@@ -85,16 +82,18 @@ async fn view(link: &mut Link, id: i32, node: i32) -> Result<BrokerView, Cause> 
         let partitions = topic.partitions.iter().map(topics::partition).filter(|it| it.replicas.contains(&node));
         let partitions = Vec::from_iter(partitions);
         if let Some(name) = topic.name.filter(|_| !partitions.is_empty()) {
-            topics.insert(name.to_string(), Topic { partitions, ..Topic::default() });
+            view.topics.insert(name.to_string(), Topic { partitions, ..Topic::default() });
         }
     }
-    let own_topics = logs.iter().filter(|_| id == node).map(|it| it.topic.as_str());
-    visibility::probe_topics(link, own_topics.filter(|name| !topics.contains_key(*name))).await?;
+    let own_topics = view.logs().filter(|_| id == node).map(|it| it.topic.as_str());
+    visibility::probe_topics(link, own_topics.filter(|name| !view.topics.contains_key(*name))).await?;
     // Each broker is asked, because a topic's default for min.insync.replicas may differ between them.
-    topics::read_settings(link, &mut topics, &gaps).await;
-    first_cause(gaps).map(|()| BrokerView { topics, logs })
+    topics::read_settings(link, &mut view.topics, &gaps).await;
+    first_cause(gaps).map(|()| view)
 }
 
 fn first_cause(gaps: Gaps) -> Result<(), Cause> {
-    gaps.into_list().into_iter().next().map_or(Ok(()), |gap| Err(gap.cause))
+    // The decision knows whether the free space of a directory matters.
+    let is_unmeasured = |gap: &Gap| gap.check == brokers::FREE_SPACE && gap.cause.failure().is_none();
+    gaps.into_list().into_iter().find(|gap| !is_unmeasured(gap)).map_or(Ok(()), |gap| Err(gap.cause))
 }

@@ -3,7 +3,7 @@
 //! Invariant: a link is returned for a broker only if nothing suggests that it leads to another one.
 
 use super::link::{ANY_VERSION, Link, concurrently};
-use super::topics::{describe_configs, metadata, setting};
+use super::topics::{describe_configs, metadata, setting, setting_text};
 use crate::address::address_of;
 use crate::doctor::gaps::{Cause, Gaps};
 use crate::doctor::permission::Permission;
@@ -11,6 +11,7 @@ use crate::doctor::snapshot::{AddressFault, Broker, BrokerSettings, Disk, Volume
 use ottla_base::errors::codes;
 use ottla_client::admin::configs::Kind;
 use ottla_client::{Config, Node, TopicPartition};
+use ottla_config::LOG_DIR_MARGIN;
 use ottla_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use ottla_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use ottla_protocol::messages::{DescribeClusterRequest, DescribeLogDirsRequest};
@@ -22,6 +23,10 @@ const ROLES: &str = "process.roles";
 const OFFSETS_FACTOR: &str = "offsets.topic.replication.factor";
 const TRANSACTIONS_FACTOR: &str = "transaction.state.log.replication.factor";
 const TRANSACTION_TIMEOUT_MAX: &str = "transaction.max.timeout.ms";
+/// The first directory of the first of these settings that has a value holds the metadata log.
+const METADATA_DIR: [&str; 3] = ["metadata.log.dir", "log.dirs", "log.dir"];
+/// The check that a broker makes impossible if it does not report the size of a volume.
+pub(super) const FREE_SPACE: &str = "free disk space";
 
 #[derive(Debug)]
 pub(crate) struct Search<'a> {
@@ -108,7 +113,8 @@ impl Search<'_> {
 /// Checks whether the link leads to broker `id`. Before Kafka 4.4, no response includes the broker's own id. However, a
 /// broker describes only its own settings, and states its id when it rejects a request for another broker's.
 async fn identify(link: &mut Link, id: i32) -> Identity {
-    let keys = [AUTHORIZER, ROLES, OFFSETS_FACTOR, TRANSACTIONS_FACTOR, TRANSACTION_TIMEOUT_MAX];
+    let keys = [AUTHORIZER, ROLES, OFFSETS_FACTOR, TRANSACTIONS_FACTOR, TRANSACTION_TIMEOUT_MAX, LOG_DIR_MARGIN];
+    let keys = [&keys[..], &METADATA_DIR].concat();
     match describe_configs(link, Kind::Broker, &[id.to_string()], &keys).await.map(|mut it| it.pop()) {
         Ok(Some(result)) => identity_in(&result),
         Ok(None) => Identity::Unknown(Cause::Unsupported("DescribeConfigs for brokers".into())),
@@ -130,7 +136,14 @@ fn identity_in(result: &DescribeConfigsResult) -> Identity {
         offsets_replication_factor: setting(result, OFFSETS_FACTOR),
         transactions_replication_factor: setting(result, TRANSACTIONS_FACTOR),
         transaction_timeout_ms_max: setting(result, TRANSACTION_TIMEOUT_MAX),
+        margin_bytes: setting(result, LOG_DIR_MARGIN),
+        metadata_dir: metadata_dir_in(result),
     })
+}
+
+fn metadata_dir_in(result: &DescribeConfigsResult) -> Option<String> {
+    let directories = METADATA_DIR.iter().filter_map(|key| setting_text(result, key)).find(|text| !text.is_empty())?;
+    directories.split(',').next().map(|first| first.trim().to_owned())
 }
 
 /// Extracts the responding broker's id from the error message of Kafka's `ConfigHelper`.
@@ -167,11 +180,7 @@ pub(crate) async fn disks(link: &mut Link, id: i32, gaps: &Gaps) -> Vec<Disk> {
         let disk = disk(&dir);
         if !disk.is_offline && disk.volume.is_none() {
             let cause = Cause::check(dir.error_code, Permission::DescribeCluster).err();
-            gaps.add(
-                "free disk space",
-                cause.unwrap_or(Cause::Unsupported("DescribeLogDirs with sizes".into())),
-                &subject,
-            );
+            gaps.add(FREE_SPACE, cause.unwrap_or(Cause::Unsupported("DescribeLogDirs with sizes".into())), &subject);
         }
         disks.push(disk);
     }

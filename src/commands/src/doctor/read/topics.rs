@@ -183,5 +183,9 @@ pub(super) async fn describe_configs(
 }
 
 pub(super) fn setting<T: FromStr>(result: &DescribeConfigsResult, key: &str) -> Option<T> {
-    result.configs.iter().find(|it| it.name.as_str() == key)?.value.as_deref()?.trim().to_lowercase().parse().ok()
+    setting_text(result, key)?.to_lowercase().parse().ok()
+}
+
+pub(super) fn setting_text<'a>(result: &'a DescribeConfigsResult, key: &str) -> Option<&'a str> {
+    Some(result.configs.iter().find(|it| it.name.as_str() == key)?.value.as_deref()?.trim())
 }
