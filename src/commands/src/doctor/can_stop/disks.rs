@@ -91,7 +91,7 @@ impl Disks<'_> {
         let Some(snapshot::Volume { total_bytes, free_bytes }) = disk.volume else {
             return (self.unmeasured == Unmeasured::IsFull).then(|| self.fault(disk, Kind::Unmeasured));
         };
-        let space = Space { total_bytes, usable_bytes: free_bytes };
+        let space = Space { total_bytes, usable_bytes: free_bytes, ..Space::default() };
         let needed_bytes = needed_bytes(Volume::of(space, self.view.settings.margin_bytes));
         (free_bytes < needed_bytes).then(|| self.fault(disk, Kind::Full { free_bytes, needed_bytes, writer }))
     }
