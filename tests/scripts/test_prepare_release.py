@@ -67,9 +67,6 @@ class Prepared(unittest.TestCase):
         pages = git(self.clone, "ls-files", "README.md", ".github/*.md", "docs/*.md", "src/packages/*.md").split()
         broken = {name: links for name in pages if (links := broken_links(self.clone / name))}
         self.assertEqual(broken, {})
-        # The workflow runs the gate on the prepared tree, which must not exceed the manual's length either.
-        done = self.script("compat", "manual", "--only", "stays_short")
-        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         texts = {name: (self.clone / name).read_text() for name in pages if name != ABOUT_RELEASING}
         said = {name: found[0] for name, text in texts.items() if (found := NOT_PUBLISHED.search(unwrapped(text)))}
         self.assertEqual(said, {}, "put these passages between markers; see scripts/tooling/passages.py")

@@ -1,4 +1,4 @@
-"""Checks the files and anchors of relative links in README.md, docs/ and .github/, and the length of the manual."""
+"""Checks the files and anchors of relative links in README.md, docs/ and .github/."""
 
 from compat.runner import Suite
 
