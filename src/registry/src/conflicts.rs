@@ -4,7 +4,8 @@
 //! `_schemas` into a registry that has schemas of its own. A record holds only the id, so its schema is then unknown.
 //!
 //! A version that another record has overwritten still claims its id, until compaction removes it from the topic or the
-//! version is deleted permanently. It is never served.
+//! version is deleted permanently. It is never served. A version that referred to it has changed its meaning, so its id
+//! is in conflict too.
 
 use crate::TOPIC;
 use crate::content::Content;
@@ -37,6 +38,8 @@ pub struct Conflict {
 struct Claim {
     place: SubjectVersion,
     is_overwritten: bool,
+    /// The overwritten version that this one was written for.
+    reference: Option<SubjectVersion>,
 }
 
 /// Fails if the id has different schemas in `context`, or in `subject` alone if that is given.
@@ -67,7 +70,17 @@ pub(crate) fn find(state: &State, context: &str, id: i32, subject: Option<&str>)
     for ((place, stored), is_overwritten) in current().map(|it| (it, false)).chain(overwritten.map(|it| (it, true))) {
         let is_first = is_same(state, &stored.content, &served.content)?;
         let side = if is_first { &mut conflict.first } else { &mut conflict.others };
-        side.push(Claim { place: place.clone(), is_overwritten });
+        side.push(Claim { place: place.clone(), is_overwritten, reference: None });
+    }
+    for (place, _) in current() {
+        for (target, old) in state.overwritten_references(place) {
+            if let Some(new) = state.at(&target.0, target.1)
+                && !is_same(state, old, &new.content)?
+            {
+                let reference = Some(target.clone());
+                conflict.others.push(Claim { place: place.clone(), is_overwritten: false, reference });
+            }
+        }
     }
     Ok((!conflict.others.is_empty()).then_some(conflict))
 }
@@ -109,8 +122,10 @@ impl fmt::Display for Conflict {
 }
 
 fn listed(claims: &[Claim]) -> String {
-    let describe = |Claim { place: (subject, version), is_overwritten }: &Claim| {
-        format!("{}version {version} of {subject:?}", if *is_overwritten { "an overwritten " } else { "" })
+    let named = |(subject, version): &SubjectVersion| format!("version {version} of {subject:?}");
+    let describe = |Claim { place, is_overwritten, reference }: &Claim| match reference {
+        Some(target) => format!("{} with its overwritten reference, {}", named(place), named(target)),
+        None => format!("{}{}", if *is_overwritten { "an overwritten " } else { "" }, named(place)),
     };
     shortened(claims.iter().map(describe), VERSIONS_NAMED_MAX, ", ")
 }

@@ -32,6 +32,8 @@ pub(crate) struct State {
     referrers: BTreeSet<(SubjectVersion, SubjectVersion)>,
     /// The versions that a record with another id or content has replaced, without a tombstone between them.
     overwritten: BTreeMap<SubjectVersion, Vec<Stored>>,
+    /// For a version, its direct and indirect references that were overwritten later, with the contents that they had.
+    overwritten_references: BTreeMap<SubjectVersion, BTreeMap<SubjectVersion, Arc<Content>>>,
     pub spellings: Spellings,
     /// The key is a subject or a context, and `None` for the default context.
     pub configs: BTreeMap<Option<String>, Map<String, Value>>,
@@ -46,7 +48,7 @@ pub(crate) struct State {
 pub(crate) struct Context {
     by_id: BTreeSet<(i32, SubjectVersion)>,
     overwritten_by_id: BTreeSet<(i32, SubjectVersion)>,
-    /// The ids that have had different contents or an overwritten version. Only these can be in conflict.
+    /// The ids that have had different contents, or an overwritten version or reference. Only these can be in conflict.
     pub suspect_ids: BTreeSet<i32>,
     pub highest_id: i32,
     /// The value of [`Record::HighestId`]: the highest id at the time of the last permanent deletion.
@@ -167,6 +169,12 @@ impl State {
             content.guids().for_each(|guid| _ = self.by_guid.remove(&(guid, place.clone())));
             referenced(content).iter().for_each(|pair| _ = self.referrers.remove(pair));
             self.bytes -= ENTRY_BYTES + subject.len() + content.bytes();
+            if stored.as_ref().is_none_or(|new| new.id != *id) {
+                self.bytes -= ENTRY_BYTES * self.overwritten_references.remove(&place).map_or(0, |all| all.len());
+            }
+            if stored.as_ref().is_some_and(|new| new.content != *content) {
+                self.keep_for_referrers(&place, content);
+            }
             match &stored {
                 Some(new) if new.id == *id && new.content == *content => {}
                 Some(_) => self.keep_overwritten(&place, old),
@@ -199,6 +207,22 @@ impl State {
         context.suspect_ids.insert(old.id);
         context.overwritten_by_id.insert((old.id, place.clone()));
         self.overwritten.entry(place.clone()).or_default().push(old);
+    }
+
+    /// Notes that the versions which refer to `target` were written for its content `old`.
+    fn keep_for_referrers(&mut self, target: &SubjectVersion, old: &Arc<Content>) {
+        let (mut waiting, mut ids) = (vec![target.clone()], BTreeMap::new());
+        while let Some(place) = waiting.pop() {
+            let new = self.referrers(place).filter(|(referrer, it)| ids.insert((*referrer).clone(), it.id).is_none());
+            waiting.extend(new.map(|(referrer, _)| referrer.clone()));
+        }
+        for (referrer, id) in ids {
+            self.context_mut(names::context_of(&referrer.0)).suspect_ids.insert(id);
+            self.overwritten_references.entry(referrer).or_default().entry(target.clone()).or_insert_with(|| {
+                self.bytes += ENTRY_BYTES;
+                Arc::clone(old)
+            });
+        }
     }
 
     fn forget_overwritten(&mut self, place: &SubjectVersion) {
@@ -294,6 +318,14 @@ impl State {
         index.take_while(move |(own, _)| *own == id).flat_map(move |(_, place)| {
             self.overwritten.get(place).into_iter().flatten().filter(move |it| it.id == id).map(move |it| (place, it))
         })
+    }
+
+    /// Returns the references that were overwritten after this version was written, with the contents that they had.
+    pub(crate) fn overwritten_references(
+        &self,
+        place: &SubjectVersion,
+    ) -> impl Iterator<Item = (&SubjectVersion, &Arc<Content>)> {
+        self.overwritten_references.get(place).into_iter().flatten()
     }
 
     /// Returns the subject's oldest version with this id.

@@ -349,6 +349,27 @@ fn an_overwritten_version_claims_its_id_until_it_is_deleted() {
 }
 
 #[test]
+fn an_id_whose_reference_was_overwritten_has_two_schemas() {
+    let referrer = |subject: &str, id: i32, target: &str| {
+        let (key, mut value) = schema(subject, 1, id, 10 * i64::from(id));
+        value["references"] = json!([{ "name": target, "subject": target, "version": 1 }]);
+        (key, value)
+    };
+    let own = [schema("base", 1, 1, 10), referrer("direct", 2, "base"), referrer("indirect", 3, "direct")];
+    let mut topic = Topic::of(own);
+    topic.write([schema("base", 1, 4, 10)]);
+    assert_eq!([topic.read(2, ""), topic.read(3, "")], [20, 30], "only the id of the reference has changed");
+
+    topic.write([schema("base", 1, 5, 11), referrer("later", 6, "base")]);
+    assert_eq!([topic.read(2, ""), topic.read(2, "direct"), topic.read(3, "")], [ID_CONFLICT; 3]);
+    assert_eq!([topic.read(5, ""), topic.read(6, "")], [11, 60]);
+    assert!(topic.warnings[0].contains(r#"overwritten reference, version 1 of "base""#), "{:?}", topic.warnings);
+
+    topic.write([tombstone(referrer("indirect", 3, "direct")), referrer("indirect", 3, "direct")]);
+    assert_eq!(topic.read(3, ""), 30, "a version that is written again means the new reference");
+}
+
+#[test]
 fn one_schema_in_two_layouts_is_no_conflict() {
     let (key, mut indented) = schema("b", 1, 1, 10);
     indented["schema"] = format!("{:#}", fixed(10).parse::<Value>().unwrap()).into();
