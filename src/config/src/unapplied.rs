@@ -49,7 +49,7 @@ impl Subject {
         Some(match layers::listener_base_setting(key).map_or(key, |def| def.name) {
             _ if !layers::is_known(key) => return None,
             "listeners" | PROTOCOL_MAP | INTER_BROKER_LISTENER | INTER_BROKER_PROTOCOL => Self::Protocols,
-            "super.users" | ALLOW_EVERYONE => Self::Acls,
+            "super.users" | "principal.builder.class" | ALLOW_EVERYONE => Self::Acls,
             AUTHORIZER | "alter.config.policy.class.name" | "create.topic.policy.class.name" => Self::Plugin,
             "log.dir" | "log.dirs" | "metadata.log.dir" => Self::Directories,
             "log.retention.hours" | "log.retention.minutes" | "log.retention.ms" => Self::Retention,
@@ -94,6 +94,27 @@ impl Settings {
         self.protocols().into_iter().any(|(_, protocol)| protocol != SecurityProtocol::Plaintext)
     }
 
+    /// Returns the name of a listener for clients or brokers that has neither authentication nor TLS.
+    pub fn plaintext_listener(&self) -> Option<String> {
+        let controllers = list_entries(self.text(CONTROLLER_LISTENERS));
+        let is_of_broker = |name: &str| !name.is_empty() && !controllers.iter().any(|it| it.eq_ignore_ascii_case(name));
+        let mut all = self.protocols().into_iter();
+        all.find(|(name, protocol)| *protocol == SecurityProtocol::Plaintext && is_of_broker(name)).map(|it| it.0)
+    }
+
+    /// Returns the setting that a `KAFKA_CFG_*` variable is meant to set.
+    pub fn bitnami_setting(&self, variable: &str) -> Option<String> {
+        let plain = format!("KAFKA_{}", variable.strip_prefix("KAFKA_CFG_")?);
+        // Bitnami has no escape for an underscore in the name of a listener.
+        let own = self.protocols().into_iter().map(|(name, _)| name);
+        let names = own.chain(["SASL_SSL", "SASL_PLAINTEXT"].map(str::to_owned));
+        let escaped = names.filter(|name| name.contains('_')).find_map(|name| {
+            let rest = plain.strip_prefix(&format!("KAFKA_LISTENER_NAME_{name}_"))?;
+            layers::environment_setting(&format!("KAFKA_LISTENER_NAME_{}_{rest}", name.replace('_', "__")))
+        });
+        escaped.or_else(|| layers::environment_setting(&plain))
+    }
+
     /// Whether `ignored` is no choice of the user's, or the user has replaced it.
     fn overrules(&self, key: &str, ignored: &Setting, subject: Subject) -> bool {
         let is_in_file = matches!(ignored.origin, Origin::File { .. });
@@ -131,10 +152,10 @@ impl Settings {
             }
     }
 
-    /// Returns the trimmed value of `key`, or else its default.
+    /// Returns the trimmed value of `key`, or else its default. Kafka rejects quotes, but they do not hide the intent.
     fn text(&self, key: &str) -> &str {
         let default = || table::find(Scope::Broker, key)?.default_text();
-        self.get(key).map(|setting| setting.value.trim()).or_else(default).unwrap_or_default()
+        self.get(key).map(|setting| setting.value.trim().trim_matches(['"', '\''])).or_else(default).unwrap_or_default()
     }
 
     /// Returns the value in force, in a form that is the same for all of its spellings.
@@ -232,13 +253,6 @@ pub fn demands_security(key: &str, value: &str) -> bool {
             || (of_listener && is("sasl.jaas.config")))
 }
 
-/// Returns the setting that a `KAFKA_CFG_*` variable sets in Bitnami's image.
-pub fn bitnami_setting(variable: &str) -> Option<String> {
-    // Every underscore is a dot to Bitnami, except in these two names of listeners.
-    let name = variable.strip_prefix("KAFKA_CFG_")?.replace("_NAME_SASL_SSL_", "_NAME_SASL__SSL_");
-    layers::environment_setting(&format!("KAFKA_{}", name.replace("_NAME_SASL_PLAINTEXT_", "_NAME_SASL__PLAINTEXT_")))
-}
-
 fn listener_of(key: &str) -> Option<&str> {
     key.strip_prefix("listener.name.")?.split_once('.').map(|(listener, _)| listener)
 }
@@ -302,7 +316,10 @@ mod tests {
             ("", ACLS),
             (&format!("{ACLS} allow.everyone.if.no.acl.found=true"), "allow.everyone.if.no.acl.found=false"),
             (&format!("{ACLS} super.users=User:a"), "super.users=User:b"),
+            (ACLS, "principal.builder.class=a.C"),
             ("", "listeners=PLAINTEXT://:1,SSL://:2"),
+            ("", r#"listeners="SASL_SSL://:1""#),
+            ("", "listener.security.protocol.map='PLAINTEXT:SSL'"),
             ("", "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT"),
             (TLS, "listener.security.protocol.map=A:SASL_SSL,B:PLAINTEXT"),
             (TLS, "inter.broker.listener.name=A"),
@@ -315,6 +332,24 @@ mod tests {
         ] {
             assert_eq!(reported(node, ignored), ignored.split_once('=').unwrap().0, "{node} with {ignored}");
         }
+    }
+
+    #[test]
+    fn a_variable_of_bitnamis_finds_a_listener_with_an_underscore() {
+        let node = Settings::from_pairs(pairs("listeners=MY_TLS://:1"));
+        for listener in ["MY_TLS", "SASL_SSL", "OTHER"] {
+            assert_eq!(
+                node.bitnami_setting(&format!("KAFKA_CFG_LISTENER_NAME_{listener}_SSL_CLIENT_AUTH")),
+                Some(format!("listener.name.{}.ssl.client.auth", listener.to_lowercase()))
+            );
+        }
+    }
+
+    #[test]
+    fn a_controllers_listener_may_be_plaintext() {
+        let found = |node: &str| Settings::from_pairs(pairs(node)).plaintext_listener();
+        assert_eq!(found(TLS).as_deref(), Some("B"));
+        assert_eq!(found(&format!("{TLS} controller.listener.names=b")), None);
     }
 
     #[test]

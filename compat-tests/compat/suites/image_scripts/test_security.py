@@ -140,7 +140,7 @@ def test_variables_that_are_not_applied_prevent_startup(case: Case) -> None:
         ([*ZOOKEEPER, "KAFKA_TLS_CLIENT_AUTH=required"], "KAFKA_TLS_CLIENT_AUTH is Bitnami's"),
         ([*KRAFT, "KAFKA_CFG_LISTENERS=SSL://:9092"], "KAFKA_CFG_LISTENERS is Bitnami's"),
         ([*KRAFT, "KAFKA_CFG_LOG_RETENTION_MS=-1"], "Data could be lost"),
-        ([*KRAFT, "ALLOW_PLAINTEXT_LISTENER=no"], "ALLOW_PLAINTEXT_LISTENER is Bitnami's"),
+        ([*KRAFT, "ALLOW_PLAINTEXT_LISTENER=no"], "The listener PLAINTEXT is PLAINTEXT"),
         ([*KRAFT, "RP_BOOTSTRAP_USER=admin:secret"], "RP_BOOTSTRAP_USER asks for"),
         ([*BITNAMI, "REDPANDA_ENABLE_SASL=true"], "REDPANDA_ENABLE_SASL asks for"),
         ([*KRAFT, "REDPANDA_KAFKA_ADDRESS=0.0.0.0:9092|sasl"], "REDPANDA_KAFKA_ADDRESS asks for"),
@@ -186,6 +186,19 @@ def test_a_setting_that_would_change_nothing_does_not_prevent_startup(case: Case
         container = Container(case)
         container.write("/etc/kafka/server.properties", "log.retention.hours = 168\nssl.client.auth: none\n")
         assert container.run(*variables).setting("log.retention.hours") == "168", variables
+
+
+def test_a_variable_that_the_node_already_satisfies_does_not_prevent_startup(case: Case) -> None:
+    authorizer = "AUTHORIZER_CLASS_NAME=kafka.security.authorizer.AclAuthorizer"
+    tls = [*KRAFT, "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:SSL,CONTROLLER:PLAINTEXT", SASL[1]]
+    for variables in (
+        [*ZOOKEEPER, f"KAFKA_{authorizer}", f"KAFKA_CFG_{authorizer}"],
+        [*tls, "ALLOW_PLAINTEXT_LISTENER=no"],
+        [*BITNAMI, *SASL, *USERS, "ALLOW_PLAINTEXT_LISTENER=no"],
+        [*tls, "KAFKA_TLS_CLIENT_AUTH=false"],
+        [*tls, "KAFKA_SSL_CLIENT_AUTH=required", "KAFKA_TLS_CLIENT_AUTH=none"],
+    ):
+        Container(case).run(*variables).expect_success()
 
 
 def test_redpandas_files_prevent_the_startup_of_kafka(case: Case) -> None:

@@ -5,7 +5,7 @@
 
 use super::variable;
 use ottla_config::layers::{Setting, environment_setting};
-use ottla_config::unapplied::{Risk, bitnami_setting, demands_security};
+use ottla_config::unapplied::{Risk, demands_security};
 use ottla_config::{ConfigError, Origin, Settings, Sources, VOLUME_VARIABLE, properties};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -56,12 +56,14 @@ pub(super) enum Error {
          SASL or SSL in the variables for the listeners or their protocol map, or remove it."
     )]
     NoSecureListener(String),
+    #[error("The listener {listener} is PLAINTEXT, and ALLOW_PLAINTEXT_LISTENER is {value}.")]
+    Plaintext { listener: String, value: String },
 }
 
 pub(super) fn check(arguments: &Arguments) -> Result<(), Error> {
     let environment = crate::environment::variables();
     let node = if arguments.generated { generated_settings(&environment)? } else { own_settings(&environment)? };
-    reject(&node, &bitnami_settings(&environment))?;
+    reject(&node, &bitnami_settings(&node, &environment))?;
     arguments.unread.iter().try_for_each(|path| reject(&node, &read(path)?))?;
     if arguments.generated
         && node.is_open_broker()
@@ -69,7 +71,10 @@ pub(super) fn check(arguments: &Arguments) -> Result<(), Error> {
     {
         return Err(Error::NoSecureListener(source));
     }
-    Ok(())
+    let prohibition = variable("ALLOW_PLAINTEXT_LISTENER").filter(|value| !is_one_of(value, &["1", "yes", "true"]));
+    node.plaintext_listener()
+        .zip(prohibition)
+        .map_or(Ok(()), |(listener, value)| Err(Error::Plaintext { listener, value }))
 }
 
 fn generated_settings(environment: &[(String, String)]) -> Result<Settings, Error> {
@@ -92,12 +97,20 @@ fn own_settings(environment: &[(String, String)]) -> Result<Settings, Error> {
 }
 
 /// Returns what Bitnami's variables would set. The scripts have removed those that they applied.
-fn bitnami_settings(environment: &[(String, String)]) -> Vec<(String, Setting)> {
+fn bitnami_settings(node: &Settings, environment: &[(String, String)]) -> Vec<(String, Setting)> {
     let setting = |(name, value): &(String, String)| {
-        let key = bitnami_setting(name).or_else(|| tls_setting(name))?;
+        // The node has this value, although the scripts may have translated it.
+        let is_repeated = || variable(&name.replacen("_CFG_", "_", 1)).as_ref() == Some(value);
+        let is_enabled = || !is_one_of(value, &["0", "no", "false", "off", "none"]);
+        let key = node.bitnami_setting(name).filter(|_| !is_repeated());
+        let key = key.or_else(|| tls_setting(name).filter(|_| is_enabled()))?;
         Some((key, Setting { value: value.clone(), origin: Origin::Environment(name.clone()) }))
     };
     environment.iter().filter_map(setting).collect()
+}
+
+fn is_one_of(value: &str, words: &[&str]) -> bool {
+    words.iter().any(|word| value.eq_ignore_ascii_case(word))
 }
 
 /// Returns the setting for which one of Bitnami's own TLS variables stands.

@@ -10,7 +10,7 @@ use crate::broker_config::BrokerConfig;
 use crate::layers::{self, Origin};
 use crate::listeners::Endpoint;
 use crate::providers;
-use crate::unapplied::{Risk, bitnami_setting};
+use crate::unapplied::Risk;
 use crate::value::ConfigError;
 use strsim::osa_distance;
 
@@ -84,7 +84,7 @@ impl BrokerConfig {
     /// Returns what a variable of Bitnami's image, or a misspelled one for a protection, was meant to set.
     fn setting_of_variable(&self, name: &str) -> Option<String> {
         if name.starts_with(BITNAMI_PREFIX) {
-            return bitnami_setting(name);
+            return self.settings.bitnami_setting(name);
         }
         let name = layers::dotted(name.strip_prefix("KAFKA_")?);
         let of_node = || self.intended_setting(&name).filter(|key| PROTECTIONS.contains(key)).map(str::to_owned);

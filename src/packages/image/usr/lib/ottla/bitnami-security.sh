@@ -47,9 +47,6 @@ add_security() {
         listener=${pair%:*} protocol=${pair#*:}
         # A broker logs in at the controllers' listener without having it.
         [[ ${listeners//[[:space:]]/} == *,"$listener":* || $controllers == *,"$listener",* ]] || continue
-        if [[ $protocol == PLAINTEXT && $controllers != *,"$listener",* ]] && ! is_yes "$allows_plaintext"; then
-            refuse "The listener $listener is PLAINTEXT, and ALLOW_PLAINTEXT_LISTENER is $allows_plaintext."
-        fi
         if [[ $protocol == *SSL ]]; then
             has_tls=1
             use "KAFKA_TLS_${listener}_CLIENT_AUTH"

@@ -11,7 +11,7 @@ SETUP_FILE=/dev/shm/ottla.bitnami
 # Writes the configuration, formats what is not formatted, and runs the user's scripts.
 set_up() {
     local mounted_dir=${KAFKA_MOUNTED_CONF_DIR:-$BITNAMI_MOUNTED_DIR} written=$BITNAMI_CONFIG/server.properties path
-    local own_file=$mounted_dir/server.properties allows_plaintext=${ALLOW_PLAINTEXT_LISTENER:-yes}
+    local own_file=$mounted_dir/server.properties
     local -a format_options=()
     local -A given=() unused=()
     for path in "$mounted_dir"/*; do
@@ -20,7 +20,6 @@ set_up() {
     # Users also mount their own server.properties where this script writes one.
     if [[ -e $written ]] && ! is_generated "$written"; then own_file=$written; fi
     if [[ $own_file == "$written" || ! -w $BITNAMI_CONFIG ]]; then written=$WRITTEN_FILE; fi
-    unset ALLOW_PLAINTEXT_LISTENER
     take_guards
     rename_variables
     complete_variables
@@ -79,10 +78,7 @@ add_bitnami_settings() {
                 refuse "$mounted is the configuration, and a variable sets $key. Set listeners and security in one place."
         fi
     done
-    if [[ -n $text ]]; then
-        is_yes "$allows_plaintext" ||
-            refuse "$mounted is the configuration, so ALLOW_PLAINTEXT_LISTENER is not applied. Remove the variable."
-    else
+    if [[ -z $text ]]; then
         default_replicas
         mount_kind "$BITNAMI_DATA"
         if [[ -n $REPLY ]]; then : "${settings[log.dirs]:=$BITNAMI_DATA}"; fi

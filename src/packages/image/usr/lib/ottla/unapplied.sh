@@ -68,9 +68,6 @@ reject_bitnami_variables() {
             refuse "$name is Bitnami's variable for users or TLS, which this container does not read." \
                 "Remove it, or configure the node with KAFKA_CFG_* alone."
     done
-    is_yes "${ALLOW_PLAINTEXT_LISTENER:-yes}" ||
-        refuse "ALLOW_PLAINTEXT_LISTENER is Bitnami's variable, which this container does not read." \
-            "Remove it, and choose the protocols in KAFKA_LISTENER_SECURITY_PROTOCOL_MAP."
     ((${#leftovers[@]} == 0)) || warn "These variables of Bitnami's have no effect: ${leftovers[*]}."
 }
 
