@@ -35,7 +35,7 @@ pub(super) async fn run_command(
     command.env_remove(crate::environment::STOP_WITH_STDIN_VARIABLE);
     command.args(rest).env_remove(ADMIN_URL_VARIABLE);
     let registry = std::fs::read_to_string(broker.dir.join("schema-registry")).ok();
-    Addresses { broker: bootstrap, registry: registry.as_deref().map(str::trim) }.give_to(&mut command);
+    Addresses::new(bootstrap, registry.as_deref().map(str::trim)).give_to(&mut command);
     if broker.nodes > 1 {
         command.env(cluster::DIR_VARIABLE, &broker.dir);
     }

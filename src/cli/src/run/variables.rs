@@ -28,13 +28,17 @@ const BROKERS: [&str; 8] =
     ["KAFKA", "REDPANDA", "BROKER", "BOOTSTRAP", "BOOTSTRAPSERVER", "KAFKASERVER", "KAFKASERVICE", "KAFKACLUSTER"];
 const PLACES: [&str; 9] = ["LIST", "URL", "URI", "ADDR", "ADDRESS", "ADDRESSES", "ENDPOINT", "SERVER", "SEEDS"];
 const HOSTS: [&str; 2] = ["HOST", "HOSTNAME"];
-const REGISTRY_ENDINGS: [&str; 4] =
-    ["SCHEMAREGISTRYURL", "SCHEMAREGISTRYENDPOINT", "SCHEMAREGISTRYCLIENTENDPOINT", "APICURIOREGISTRYURL"];
+/// A registry's name is followed by its place, or has a URL as its value.
+const REGISTRIES: [&str; 3] = ["SCHEMAREGISTRY", "SCHEMAREGISTRYCLIENT", "APICURIOREGISTRY"];
+const REGISTRY_PLACES: [&str; 6] = ["URL", "URI", "ADDR", "ADDRESS", "ENDPOINT", "HOST"];
+const DEFAULT_PORT: &str = "9092";
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Addresses<'a> {
-    pub broker: &'a str,
-    pub registry: Option<&'a str>,
+    broker: &'a str,
+    registry: Option<&'a str>,
+    /// Whether the command inherits the broker's port separately from its host.
+    has_port: bool,
 }
 
 /// What becomes of an inherited value.
@@ -45,13 +49,19 @@ enum Change {
     Remove,
 }
 
-impl Addresses<'_> {
+impl<'a> Addresses<'a> {
+    pub(super) fn new(broker: &'a str, registry: Option<&'a str>) -> Self {
+        Addresses { broker, registry, has_port: false }
+    }
+
     /// Sets the command's variables, and reports the inherited ones that change. The GitHub action reads those lines.
     /// Values are not printed, because they may contain passwords.
     pub(super) fn give_to(self, command: &mut Command) {
+        let own = self
+            .among(std::env::vars_os().map(|(name, value)| is_port(&name.to_string_lossy(), &value.to_string_lossy())));
         for (name, value) in std::env::vars_os() {
             let text = name.to_string_lossy();
-            match self.change_of_variable(&text, &value.to_string_lossy()) {
+            match own.change_of_variable(&text, &value.to_string_lossy()) {
                 Some(Change::Replace(new)) if value != *new => {
                     if ![BOOTSTRAP_SERVERS_VARIABLE, REGISTRY_VARIABLE].contains(&&*text) {
                         eprintln!("ottla: {text} is changed to this run's address");
@@ -69,6 +79,11 @@ impl Addresses<'_> {
         command.envs(self.registry.into_iter().flat_map(|url| REGISTRY_VARIABLES.map(|name| (name, url))));
     }
 
+    /// Returns the addresses for a group of values. `ports` says for each of them whether it is the broker's port.
+    fn among(self, mut ports: impl Iterator<Item = bool>) -> Self {
+        Addresses { has_port: self.has_port || ports.any(|is_port| is_port), ..self }
+    }
+
     fn change_of_variable(self, name: &str, value: &str) -> Option<Change> {
         if name.eq_ignore_ascii_case(JSON_VARIABLE) {
             let old: Value = serde_json::from_str(value).ok()?;
@@ -76,34 +91,34 @@ impl Addresses<'_> {
             return (new != old).then(|| Change::Replace(new.to_string()));
         }
         self.change_of(name, value).or_else(|| {
-            let new = String::from_iter(value.split_inclusive(char::is_whitespace).map(|word| self.in_option(word)));
+            let words = || value.split_inclusive(char::is_whitespace);
+            let own = self.among(words().filter_map(property_of).map(|(name, value)| is_port(name, value)));
+            let new = String::from_iter(words().map(|word| own.in_option(word)));
             (new != value).then_some(Change::Replace(new))
         })
     }
 
     /// `name` is a variable or a property in any spelling, such as `Kafka__BootstrapServers` or `kafka.brokers[0]`.
     fn change_of(self, name: &str, value: &str) -> Option<Change> {
-        let letters = String::from_iter(name.chars().filter(char::is_ascii_alphabetic)).to_ascii_uppercase();
+        let letters = letters_of(name);
         let ends_with = |endings: &[&str]| stems(&letters, endings).next().is_some();
-        let mentions_kafka = letters.contains("KAFKA") || letters.contains("REDPANDA");
-        let is_of_broker = |places: &[&str]| {
-            mentions_kafka && stems(&letters, places).any(|stem| stems(stem, &BROKERS).next().is_some())
-        };
-        let is_number = value.parse::<u32>().is_ok();
         let (host, port) = self.broker.split(',').next()?.rsplit_once(':')?;
         // `controller.quorum.bootstrap.servers` is a setting of brokers.
         if value.is_empty() || value.parse::<bool>().is_ok() || letters.contains("CONTROLLERQUORUM") {
             None
-        } else if is_number {
-            is_of_broker(&["PORT"]).then(|| Change::Replace(port.to_owned()))
-        } else if is_of_broker(&HOSTS) {
-            // A host without a port is used together with a variable for the port.
-            Some(Change::Replace(if value.contains(':') { self.broker } else { host }.to_owned()))
-        } else if ends_with(&BOOTSTRAP_ENDINGS) || mentions_kafka && ends_with(&BROKER_ENDINGS) || is_of_broker(&PLACES)
+        } else if value.parse::<u32>().is_ok() {
+            is_port(name, value).then(|| Change::Replace(port.to_owned()))
+        } else if is_of_broker(&letters, &HOSTS) {
+            // A host alone leads to the default port, which may be another broker's.
+            let is_host_enough = !value.contains(':') && (self.has_port || port == DEFAULT_PORT);
+            Some(Change::Replace(if is_host_enough { host } else { self.broker }.to_owned()))
+        } else if ends_with(&BOOTSTRAP_ENDINGS)
+            || mentions_kafka(&letters) && ends_with(&BROKER_ENDINGS)
+            || is_of_broker(&letters, &PLACES)
         {
             Some(Change::Replace(self.broker.to_owned()))
         } else {
-            ends_with(&REGISTRY_ENDINGS)
+            (is_place_of(&letters, &REGISTRIES, &REGISTRY_PLACES) || ends_with(&REGISTRIES) && value.contains("://"))
                 .then(|| self.registry.map_or(Change::Remove, |url| Change::Replace(url.into())))
         }
     }
@@ -112,8 +127,12 @@ impl Addresses<'_> {
     fn in_json(self, path: &str, value: &Value) -> Option<Value> {
         Some(match value {
             Value::Object(fields) => {
+                let is_port = |(name, it): (&String, &Value)| {
+                    is_port(&format!("{path}.{name}"), it.to_string().trim_matches('"'))
+                };
+                let own = self.among(fields.iter().map(is_port));
                 let field =
-                    |(name, it): (&String, _)| Some((name.clone(), self.in_json(&format!("{path}.{name}"), it)?));
+                    |(name, it): (&String, _)| Some((name.clone(), own.in_json(&format!("{path}.{name}"), it)?));
                 fields.iter().filter_map(field).collect()
             }
             Value::Array(items) => items.iter().filter_map(|item| self.in_json(path, item)).collect(),
@@ -131,16 +150,42 @@ impl Addresses<'_> {
 
     /// Changes a word such as `-Dkafka.bootstrap.servers=shared:9092` of `JAVA_TOOL_OPTIONS` or `MAVEN_OPTS`.
     fn in_option(self, word: &str) -> String {
-        let is_padding = |letter: char| letter.is_whitespace() || letter == '"' || letter == '\'';
-        let changed = word.split_once('=').and_then(|(option, padded)| {
-            let value = padded.trim_matches(is_padding);
-            Some(match self.change_of(option.trim_matches(is_padding).strip_prefix("-D")?, value)? {
+        let changed = property_of(word).and_then(|(name, value)| {
+            let (option, padded) = word.split_once('=')?;
+            Some(match self.change_of(name, value)? {
                 Change::Replace(address) => format!("{option}={}", padded.replacen(value, &address, 1)),
                 Change::Remove => String::new(),
             })
         });
         changed.unwrap_or_else(|| word.to_owned())
     }
+}
+
+/// Returns the name and the value of a `-D` option.
+fn property_of(word: &str) -> Option<(&str, &str)> {
+    let is_padding = |letter: char| letter.is_whitespace() || letter == '"' || letter == '\'';
+    let (option, value) = word.split_once('=')?;
+    Some((option.trim_matches(is_padding).strip_prefix("-D")?, value.trim_matches(is_padding)))
+}
+
+fn letters_of(name: &str) -> String {
+    String::from_iter(name.chars().filter(char::is_ascii_alphabetic)).to_ascii_uppercase()
+}
+
+fn is_port(name: &str, value: &str) -> bool {
+    value.parse::<u32>().is_ok() && is_of_broker(&letters_of(name), &["PORT"])
+}
+
+fn mentions_kafka(letters: &str) -> bool {
+    letters.contains("KAFKA") || letters.contains("REDPANDA")
+}
+
+fn is_of_broker(letters: &str, places: &[&str]) -> bool {
+    mentions_kafka(letters) && is_place_of(letters, &BROKERS, places)
+}
+
+fn is_place_of(letters: &str, owners: &[&str], places: &[&str]) -> bool {
+    stems(letters, places).any(|stem| stems(stem, owners).next().is_some())
 }
 
 /// Returns what precedes each of `endings` that `letters` ends with, in the singular or the plural.
@@ -152,7 +197,7 @@ fn stems<'a>(letters: &'a str, endings: &[&str]) -> impl Iterator<Item = &'a str
 mod tests {
     use super::*;
 
-    const BOTH: Addresses<'_> = Addresses { broker: "own:1", registry: Some("http://own:2") };
+    const BOTH: Addresses<'_> = Addresses { broker: "own:1", registry: Some("http://own:2"), has_port: false };
     const NO_REGISTRY: Addresses<'_> = Addresses { registry: None, ..BOTH };
 
     fn replaced(value: &str) -> Option<Change> {
@@ -191,17 +236,30 @@ mod tests {
 
     #[test]
     fn a_separate_host_and_port_are_both_replaced() {
-        let cluster = Addresses { broker: "own:1,own:2", registry: None };
-        assert_eq!(cluster.change_of_variable("KAFKA_HOST", "shared"), replaced("own"));
+        let cluster = Addresses::new("own:1,own:2", None);
+        let with_port = Addresses { has_port: true, ..cluster };
+        assert_eq!(with_port.change_of_variable("KAFKA_HOST", "shared"), replaced("own"));
+        let (options, expected) = ("-Dkafka.host=a -Dkafka.port=9", "-Dkafka.host=own -Dkafka.port=1");
+        assert_eq!(cluster.change_of_variable("MAVEN_OPTS", options), replaced(expected));
         assert_eq!(cluster.change_of_variable("KAFKA_BROKER_PORT", "9092"), replaced("1"));
         let (json, expected) = (r#"{"kafka":{"host":"a","port":9}}"#, r#"{"kafka":{"host":"own","port":1}}"#);
         assert_eq!(cluster.change_of_variable(JSON_VARIABLE, json), replaced(expected));
     }
 
     #[test]
+    fn a_host_without_a_port_does_not_lead_to_another_broker_on_the_default_port() {
+        assert_eq!(BOTH.change_of_variable("KAFKA_HOSTS", "localhost"), replaced("own:1"));
+        assert_eq!(Addresses::new("own:9092", None).change_of_variable("KAFKA_HOST", "shared"), replaced("own"));
+    }
+
+    #[test]
     fn a_registrys_address_is_replaced_or_removed() {
         for name in [
             "SCHEMA_REGISTRY_URL",
+            "SCHEMA_REGISTRY_URI",
+            "SCHEMA_REGISTRY_ADDR",
+            "SCHEMA_REGISTRY_HOST",
+            "KAFKA_SCHEMA_REGISTRY",
             "SPRING_KAFKA_PRODUCER_PROPERTIES_SCHEMA_REGISTRY_URL",
             "SPRING_CLOUD_STREAM_SCHEMAREGISTRYCLIENT_ENDPOINT",
             "MP_MESSAGING_OUTGOING_ORDERS_APICURIO_REGISTRY_URL",
@@ -219,6 +277,7 @@ mod tests {
             ("KAFKA_CONNECT_URL", "http://connect"),
             ("KAFKA_NUM_BROKERS", "3"),
             ("KAFKA_UI_HOST", "ui"),
+            ("OTTLA_SCHEMA_REGISTRY", "127.0.0.1:8081"),
             ("KAFKA_JMX_PORT", "9999"),
             ("MQTT_BROKER_HOST", "mqtt"),
             ("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS", "controller:9093"),

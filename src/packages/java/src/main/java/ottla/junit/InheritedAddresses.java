@@ -26,8 +26,8 @@ final class InheritedAddresses {
             + "|" + OF_BROKER + "(LIST|URL|URI|ADDR|ADDRESS|ADDRESSES|ENDPOINT|SERVER|SEEDS))S?");
     private static final Pattern HOST = Pattern.compile(OF_BROKER + "HOST(NAME)?S?");
     private static final Pattern PORT = Pattern.compile(OF_BROKER + "PORTS?");
-    private static final Pattern REGISTRY =
-            Pattern.compile(".*(SCHEMAREGISTRY(URL|(CLIENT)?ENDPOINT)|APICURIOREGISTRYURL)S?");
+    private static final String OF_REGISTRY = ".*(SCHEMAREGISTRY(CLIENT)?|APICURIOREGISTRY)S?";
+    private static final Pattern REGISTRY = Pattern.compile(OF_REGISTRY + "(URL|URI|ADDR|ADDRESS|ENDPOINT|HOST)S?");
     private static final Pattern NO_ADDRESS = Pattern.compile("\\d*|true|false");
 
     private InheritedAddresses() {
@@ -53,23 +53,35 @@ final class InheritedAddresses {
         Map<String, Object> own = new LinkedHashMap<>();
         String first = broker.split(",")[0];
         int colon = first.lastIndexOf(':');
+        // A host alone leads to the default port, which may be another broker's.
+        boolean isHostEnough = first.endsWith(":9092")
+                || inherited.entrySet().stream().anyMatch(it -> isPort(it.getKey(), it.getValue()));
         inherited.forEach((name, value) -> {
-            String letters = name.toUpperCase(Locale.ROOT).replaceAll("[^A-Z]", "");
+            String letters = letters(name);
             String text = String.valueOf(value);
             boolean isAddress = !NO_ADDRESS.matcher(text).matches();
+            boolean isRegistry =
+                    REGISTRY.matcher(letters).matches() || text.contains("://") && letters.matches(OF_REGISTRY);
             if (isAddress && BROKER.matcher(letters).matches()) {
                 own.put(name, broker);
             } else if (isAddress && HOST.matcher(letters).matches()) {
-                // A host without a port is used together with a variable for the port.
-                own.put(name, text.contains(":") ? broker : first.substring(0, colon));
-            } else if (text.matches("\\d+") && PORT.matcher(letters).matches()) {
+                own.put(name, isHostEnough && !text.contains(":") ? first.substring(0, colon) : broker);
+            } else if (isPort(name, value)) {
                 own.put(name, first.substring(colon + 1));
-            } else if (!isAddress || !REGISTRY.matcher(letters).matches()) {
+            } else if (!isAddress || !isRegistry) {
                 own.put(name, value);
             } else if (registry != null) {
                 own.put(name, registry);
             }
         });
         return own;
+    }
+
+    private static boolean isPort(String name, Object value) {
+        return String.valueOf(value).matches("\\d+") && PORT.matcher(letters(name)).matches();
+    }
+
+    private static String letters(String name) {
+        return name.toUpperCase(Locale.ROOT).replaceAll("[^A-Z]", "");
     }
 }
