@@ -4,6 +4,7 @@ services:
   kafka:
     image: ottla
     volumes: ["data:/var/lib/kafka:Z"]
+    extra_hosts: ["zookeeper:127.0.0.1"]
     environment:
       KAFKA_BROKER_ID: 0
       KAFKA_ZOOKEEPER_CONNECT: zookeeper:2181

@@ -5,6 +5,7 @@ services:
     image: ottla
     hostname: kafka1
     ports: ["9092:9092"]
+    extra_hosts: ["zoo1:127.0.0.1"]
     environment:
       KAFKA_BROKER_ID: 1
       KAFKA_ZOOKEEPER_CONNECT: zoo1:2181

@@ -4,6 +4,7 @@ services:
   kafka1:
     image: ottla
     ports: ["9093:9093", "9998:9998"]
+    extra_hosts: ["zookeeper1:127.0.0.1"]
     environment:
       KAFKA_BROKER_ID: 1
       KAFKA_ZOOKEEPER_CONNECT: zookeeper1:2181

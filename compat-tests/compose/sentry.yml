@@ -9,6 +9,7 @@ services:
       test: nc -z localhost 9092
       timeout: 10s
       retries: 30
+    extra_hosts: ["zookeeper:127.0.0.1"]
     environment:
       KAFKA_ZOOKEEPER_CONNECT: zookeeper:2181
       KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://kafka:9092

@@ -2,6 +2,7 @@
 services:
   kafka-east:
     image: ottla
+    extra_hosts: ["zookeeper-east:127.0.0.1"]
     environment:
       KAFKA_ZOOKEEPER_CONNECT: zookeeper-east:2181
       KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://kafka-east:29092,HOST://localhost:9092
@@ -9,6 +10,7 @@ services:
       KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR: 1
   kafka-west:
     image: ottla
+    extra_hosts: ["zookeeper-west:127.0.0.1"]
     environment:
       KAFKA_ZOOKEEPER_CONNECT: zookeeper-west:2181
       KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://kafka-west:7092

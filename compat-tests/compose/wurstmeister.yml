@@ -4,6 +4,7 @@ services:
     image: ottla
     ports: ["19092:9092"]
     volumes: ["data:/kafka"]
+    extra_hosts: ["zookeeper:127.0.0.1"]
     environment:
       KAFKA_ZOOKEEPER_CONNECT: zookeeper:2181
       KAFKA_ADVERTISED_HOST_NAME: localhost

@@ -1,6 +1,7 @@
 """The Kafka services of well-known projects (compat-tests/compose), and the files of the manual: each is started and used twice.
 
 Services of other images, ZooKeeper among them, are left out: nothing can be pulled. A service `client` has to end with success.
+A broker contacts its ZooKeeper, so `extra_hosts` keeps that name from resolving to a host outside the test.
 """
 
 import re
