@@ -270,8 +270,9 @@ fn replacing_undelete() -> UndeleteTopic {
     let report = KeptLogReport { expiring, is_from_store: true, ..KeptLogReport::default() };
     let logs = KeptLogs {
         reports: BTreeMap::from([(0, report)]),
-        groups: Some(GroupPositions { coordinators: 1, lowest: BTreeMap::from([(0, 2)]) }),
-        store_error: Some(text("why")),
+        groups: Some(GroupPositions { coordinators: 1, lowest: BTreeMap::from([(0, 2)]), subscribed: 3 }),
+        store_errors: BTreeMap::from([(1, text("why"))]),
+        has_offline_directory: true,
         ..KeptLogs::default()
     };
     let replacement = Some(DeleteTopics { readable: vec![text("topic")], ..DeleteTopics::default() });

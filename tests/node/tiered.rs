@@ -332,13 +332,62 @@ fn a_log_that_yields_to_a_full_disk_returns_with_what_is_in_the_store() {
         delete(client, TOPIC);
         wait_for("the log to yield", || list(client)[0].partitions_gone == 1);
         assert!(!list(client)[0].is_gone());
-        let lost = Missing::Log { partition: 0, down: vec![], without_log: vec![1], lost: 0 };
+        let lost = Missing::Log { partition: 0, down: vec![], without_log: vec![1], offline: vec![], lost: 0 };
         assert_eq!(missing(client, TOPIC), Vec::from_iter(has_local_record.then_some(lost)));
         ask(client, &request(TOPIC, TOPIC, true, &[])).unwrap();
         wait_for("a leader", || offset(client, -1) == RECORDS);
         assert_is_complete(client);
         assert_eq!(produce(client, TOPIC, batch_at(now_ms(), &["new"])).base_offset, RECORDS);
     }
+}
+
+#[test]
+fn a_rebuild_falls_back_to_the_last_segment_in_the_store_and_is_repeated_when_it_has_more() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start_and(dir.path(), &[KEEPING[0], "deleted.topic.free.disk.percent=100"]);
+    let client = &mut broker.connect();
+    fill(client);
+    delete(client, TOPIC);
+    wait_for("the log to yield", || list(client)[0].partitions_gone == 1);
+    let folder = topic_folders(&dir.path().join("store"))[0].join("0");
+    let objects = std::fs::read_dir(folder).unwrap().map(|it| it.unwrap().path());
+    let is_last =
+        |path: &PathBuf| path.file_name().unwrap().to_string_lossy().starts_with(&format!("{:020}", RECORDS - 1));
+    let away = Vec::from_iter(objects.filter(is_last).map(|path| (std::fs::read(&path).unwrap(), path)));
+    away.iter().for_each(|(_, path)| std::fs::remove_file(path).unwrap());
+    assert!(matches!(missing(client, TOPIC)[..], [Missing::Log { .. }]));
+    away.iter().for_each(|(bytes, path)| std::fs::write(path, bytes).unwrap());
+    undelete(client, TOPIC, TOPIC);
+    assert_is_complete(client);
+}
+
+#[test]
+fn a_log_that_was_rebuilt_while_the_original_was_away_does_not_hide_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = start_and(dir.path(), KEEPING);
+    let client = &mut broker.connect();
+    fill(client);
+    set_topic_configs(client, &[("local.retention.ms", "3600000"), ("local.retention.bytes", "1000000")]);
+    assert_eq!(produce(client, TOPIC, batch_at(now_ms(), &["local"])).base_offset, RECORDS);
+    delete(client, TOPIC);
+    broker.stop();
+    let kept_log = || {
+        let entries = ["a", "b"].into_iter().flat_map(|name| std::fs::read_dir(dir.path().join(name)).unwrap());
+        entries.map(|it| it.unwrap().path()).find(|path| path.to_string_lossy().contains("/tiered-0.kept")).unwrap()
+    };
+    let (name, away) = (kept_log().file_name().unwrap().to_owned(), dir.path().join("away"));
+    std::fs::rename(kept_log(), &away).unwrap();
+
+    let broker = start_and(dir.path(), KEEPING);
+    assert!(matches!(missing(&mut broker.connect(), TOPIC)[..], [Missing::Log { .. }]));
+    broker.stop();
+    // The rebuilt log goes into the directory that is searched first.
+    std::fs::rename(kept_log(), dir.path().join("a").join(&name)).unwrap();
+    std::fs::rename(&away, dir.path().join("b").join(&name)).unwrap();
+    let broker = start_and(dir.path(), KEEPING);
+    let client = &mut broker.connect();
+    undelete(client, TOPIC, TOPIC);
+    assert_eq!(offset(client, -1), RECORDS + 1);
 }
 
 fn set_topic_configs(client: &mut Client, configs: &[(&str, &str)]) {

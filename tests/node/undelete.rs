@@ -235,7 +235,10 @@ fn a_recreated_topic_is_replaced_in_one_step_and_kept() {
     let Ok(UndeleteResponse::Restored(restored)) = ask(client, &replacing("t")) else { panic!() };
     assert_eq!((restored.partitions, restored.replaced), (2, Some(recreated)));
     let again = ask(client, &replacing("t"));
-    assert!(matches!(&again, Ok(UndeleteResponse::Restored(it)) if it.id == restored.id), "{again:?}");
+    assert!(
+        matches!(&again, Ok(UndeleteResponse::Restored(it)) if it.id == restored.id && it.is_repeated),
+        "{again:?}"
+    );
     assert_eq!(texts(client, "t", 0), ["a", "b", "c"]);
     undelete(client, "t", "rest");
     assert_eq!(texts(client, "rest", 0), ["meanwhile"]);
@@ -313,11 +316,16 @@ fn an_explicit_delay_a_purge_and_a_full_disk_remove_the_files() {
     let client = &mut broker.connect();
     wait_for("the logs to yield", || list(client)[0].partitions_without_log == 2);
     assert!(list(client)[0].is_gone() && list(client)[0].brokers_low_on_space == [1]);
-    let lost = [0, 1].map(|partition| Missing::Log { partition, down: vec![], without_log: vec![1], lost: 0 }).to_vec();
+    let lost = [0, 1]
+        .map(|partition| Missing::Log { partition, down: vec![], without_log: vec![1], offline: vec![], lost: 0 })
+        .to_vec();
     assert_eq!(missing(client, "t"), lost);
-    let partial = ask(client, &request("t", "t", true, &[]));
+    create(client, "t", 1, &[]);
+    let unkept = ask(client, &replacing("t")).unwrap_err();
+    assert!(unkept.to_string().contains("too little free disk space"), "{unkept}");
+    let partial = ask(client, &request("t", "u", true, &[]));
     assert!(matches!(partial, Ok(UndeleteResponse::Restored(it)) if it.given_up == lost));
-    assert_eq!(end_offset(client, "t"), 0);
+    assert_eq!(end_offset(client, "u"), 0);
 }
 
 #[test]
@@ -358,7 +366,10 @@ fn a_broker_that_missed_the_deletion_in_a_snapshot_keeps_adopts_or_erases_its_lo
     let client = &mut first.connect();
     wait_for("the other replica to lead", || produce(client, "both", batch(&["b"])).error_code == 0);
     ["alone", "both", "purged"].into_iter().for_each(|topic| delete(client, topic));
-    assert_eq!(missing(client, "alone"), [Missing::Log { partition: 0, down: vec![2], without_log: vec![], lost: 0 }]);
+    assert_eq!(
+        missing(client, "alone"),
+        [Missing::Log { partition: 0, down: vec![2], without_log: vec![], offline: vec![], lost: 0 }]
+    );
     let id = undelete(client, "both", "back");
     assert_eq!(texts(client, "back", 0), ["a", "b"]);
     let purged = ask(client, &purge("purged"));
@@ -431,7 +442,7 @@ fn each_permission_is_needed() {
 
     let mut body = BytesMut::from(&[KEPT_LOGS_TAG][..]);
     wire::encode(
-        &KeptLogsRequest { metadata_offset: 0, question: KeptLogsQuestion::Sizes, configs: Vec::new() },
+        &KeptLogsRequest { metadata_offset: 0, question: KeptLogsQuestion::Sizes, wanted: Undelete::default() },
         &mut body,
     )
     .unwrap();

@@ -57,9 +57,7 @@ function askToUndelete(topic) {
     });
     const submit = async () => {
       const as = name.value.trim();
-      // A request that repeats the old value accepts that retention deletes records, which the form does not offer.
-      const config = Object.fromEntries(limits.map(({ key, box }) => [key, box.value.trim()])
-        .filter(([key, value]) => value && Number(value) !== topic.retention[key]));
+      const config = Object.fromEntries(limits.map(({ key, box }) => [key, box.value.trim()]).filter(([, it]) => it));
       const response = await write("undelete_topic", { topic: topic.name, id: topic.id, name: as, config,
         partial: partial.box.checked, replace: replace.box.checked });
       if (response.result === "name_taken") {
@@ -67,12 +65,14 @@ function askToUndelete(topic) {
         throw new Failure(409, "A topic with this name already exists. Choose another name, or delete that topic.");
       }
       if (response.result === "incomplete") {
-        const { missing, settings, awaits_brokers, awaits_transactions, may_give_up } = response;
+        const { missing, settings, may_give_up } = response;
         if (may_give_up) partialOffer.replaceChildren(partial.element);
         throw new Failure(409, [`Nothing was restored: ${missing.join("; ")}.`,
           settings.length > 0 && `Set ${settings.join(" and ")} to -1 to keep the records.`,
-          awaits_brokers && "Start the stopped brokers, and try again.",
-          awaits_transactions && "Let the open transactions end, and try again."].filter(Boolean).join(" "));
+          response.awaits_brokers && "Start the stopped brokers, and try again.",
+          response.awaits_directories && "Repair the offline log directories, and try again.",
+          response.awaits_consumers && "Stop the consumers of that topic, and try again.",
+          response.awaits_transactions && "Let the open transactions end, and try again."].filter(Boolean).join(" "));
       }
       const { missing, expiring, has_replaced, has_other_acls } = response;
       announce(["The topic ", line(as), missing.length ? " is restored in part." : " is restored.",

@@ -168,7 +168,7 @@ interface Changes {
   undelete_topic: { result: "name_taken" }
     | { result: "restored"; missing: string[]; expiring: number[]; has_replaced: boolean; has_other_acls: boolean }
     | { result: "incomplete"; missing: string[]; settings: string[]; awaits_brokers: boolean;
-      awaits_transactions: boolean; may_give_up: boolean };
+      awaits_directories: boolean; awaits_consumers: boolean; awaits_transactions: boolean; may_give_up: boolean };
   serializer: { schema: Serializer | null };
   produce: { partition: number; offset: number };
   preview_offsets: { state: string; offsets: {

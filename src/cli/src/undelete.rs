@@ -88,8 +88,15 @@ pub(crate) fn run(given: UndeleteArguments) -> ExitCode {
     let action = match topic {
         Some(topic) if purge => Action::Purge { topic, id },
         Some(topic) if !list => {
-            let wanted =
-                Undelete { topic, id, name: new_name, configs: config, allows_partial: partial, replaces: replace };
+            let wanted = Undelete {
+                topic,
+                id,
+                name: new_name,
+                configs: config,
+                allows_partial: partial,
+                replaces: replace,
+                never_confirms: false,
+            };
             Action::Undelete { wanted, wait: Duration::from_secs(wait.into()) }
         }
         topic => Action::List(topic),

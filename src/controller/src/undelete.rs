@@ -85,7 +85,7 @@ pub fn repeated(image: &MetadataImage, topic: &TopicImage, configs: &[(String, S
         return Err(ApiError::new(KafkaError::InvalidRequest, text));
     }
     let (name, id, partitions) = (topic.name.to_string(), topic.id, topic.partition_count());
-    Ok(Restored { name, id, partitions, ..Restored::default() })
+    Ok(Restored { name, id, partitions, is_repeated: true, ..Restored::default() })
 }
 
 fn erased() -> ApiError {
@@ -118,6 +118,9 @@ fn restore(
     let plans = (0..).zip(&partitions).map(|(index, old)| Plan::of(ctx, deletion, request, index, old, &mut missing));
     let plans = Vec::from_iter(plans);
     missing.extend(request.without_remote_segments.iter().map(|&partition| Missing::RemoteSegments { partition }));
+    let subscribed = request.brokers.values().filter_map(|broker| Some(broker.groups.as_ref()?.subscribed));
+    let groups = subscribed.fold(0, usize::saturating_add);
+    missing.extend((replaced.is_some() && groups > 0).then_some(Missing::Consumers { groups }));
     let (mut expired, mut expiring) = (Vec::new(), Vec::new());
     for (index, plan) in (0..).zip(&plans) {
         match retention::verdict(ctx.image, request, index, &plan.logs) {
@@ -162,7 +165,7 @@ fn restore(
         given_up: missing,
         expiring,
         replaced: replaced.map(|topic| topic.id),
-        has_other_acls: false,
+        ..Restored::default()
     };
     Ok(Decision::atomic(records, Response::Undeleted(UndeleteResponse::Restored(restored))))
 }
@@ -247,8 +250,10 @@ impl<'a> Plan<'a> {
         let is_complete = is_compared && log.is_some_and(is_covered);
         if !is_complete {
             let absent = members.iter().copied().filter(|id| !has_own_log(id));
-            let (without_log, down) = absent.partition(|id| response(*id).is_some());
-            missing.push(Missing::Log { partition: index, down, without_log, lost: log.map_or(0, |log| log.lost) });
+            let (running, down): (Vec<_>, _) = absent.partition(|id| response(*id).is_some());
+            let (offline, without_log) = running.into_iter().partition(|id| request.brokers[id].has_offline_directory);
+            let lost = log.map_or(0, |log| log.lost);
+            missing.push(Missing::Log { partition: index, down, without_log, offline, lost });
         }
 
         let last_epoch = log.and_then(|log| log.end.epochs.last()).map_or(old.leader_epoch, |(epoch, _)| *epoch);

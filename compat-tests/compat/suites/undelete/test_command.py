@@ -88,11 +88,15 @@ def test_a_topic_replaces_the_one_that_its_running_producer_has_created(stage):
     stage.create("orders")
     producer, acknowledged, stop = write(stage, "orders", "before"), [], threading.Event()
 
+    def on_delivery(error, record):
+        if not error:
+            acknowledged.append(record.value())
+
     def produce():
         number = 0
         while not stop.wait(0.02):
             number += 1
-            producer.produce("orders", str(number), partition=0, on_delivery=lambda error, it: error or acknowledged.append(it.value()))
+            producer.produce("orders", str(number), partition=0, on_delivery=on_delivery)
             producer.poll(0)
 
     def continues():
@@ -108,7 +112,12 @@ def test_a_topic_replaces_the_one_that_its_running_producer_has_created(stage):
         stage.cluster.wait("the producer creates the topic", lambda: "orders" in stage.topics(), stage.topics)
         continues()
         stage.undelete("--topic orders", 1, "--replace")
-        [id_] = re.findall(r"--id (\S+) --as NAME", stage.undelete("--topic orders --replace", 0, "restored with 3 partitions"))
+        with client.consumer("readers") as consumer:
+            consumer.subscribe(["orders"])
+            stage.cluster.wait("an assignment", lambda: (consumer.poll(0.1), consumer.assignment())[1])
+            stage.undelete("--topic orders --replace", 3, "read by 1 group", "Stop the consumers")
+        output = stage.undelete("--topic orders --replace", 0, "restored with 3 partitions")
+        [id_] = re.findall(r"--id (\S+) --as NAME", output)
         continues()
     finally:
         stop.set()

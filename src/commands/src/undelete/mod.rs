@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn the_command_waits_only_for_an_outcome_that_matters() {
         let open = || Missing::Transaction { partition: 0, producer_id: 7, first_offset: 3 };
-        let log = |partition| Missing::Log { partition, down: vec![2], without_log: vec![], lost: 0 };
+        let log = |partition| Missing::Log { partition, down: vec![2], without_log: vec![], offline: vec![], lost: 0 };
         // Without and with --partial.
         let cases = [
             (vec![open()], [true, true]),

@@ -48,9 +48,12 @@ pub(super) fn list(all: &[Listed]) -> Vec<String> {
 }
 
 pub(super) fn restored(restored: &Restored) -> Vec<String> {
-    let Restored { name, id, partitions, given_up, expiring, replaced, has_other_acls } = restored;
+    let Restored { name, id, partitions, given_up, expiring, replaced, is_repeated, has_other_acls } = restored;
     let (id, partitions) = (uuid_to_text(*id), counted(partitions, "partition"));
     let mut lines = vec![format!("Topic {name} is restored with {partitions}. Its new id is {id}.")];
+    if *is_repeated {
+        lines.push("An earlier request has restored it, so this one has changed nothing.".to_owned());
+    }
     if !given_up.is_empty() {
         lines.push("It may be missing records, because --partial has given up the following:".to_owned());
         lines.extend(items(given_up));
@@ -81,9 +84,17 @@ pub(super) fn others(topic: &str, replaced: Option<Uuid>, all: &[Listed]) -> Opt
 }
 
 pub(super) fn incomplete(missing: &[Missing]) -> Vec<String> {
-    let advice = |it: &Missing| match it {
+    let advice = |it: &Missing| {
+        match it {
         Missing::Log { down, .. } if !down.is_empty() => {
             "Try again when these brokers respond. If they are lost, add --partial to restore what is left.".to_owned()
+        }
+        Missing::Log { offline, .. } if !offline.is_empty() => {
+            "Repair these directories, and restart their brokers. If they are lost, add --partial to restore what is left."
+                .to_owned()
+        }
+        Missing::Consumers { .. } => {
+            "Stop the consumers of that topic, and try again. Producers can keep running.".to_owned()
         }
         Missing::Log { .. } | Missing::RemoteSegments { .. } => "Add --partial to restore what is left.".to_owned(),
         Missing::Transaction { .. } => {
@@ -93,6 +104,7 @@ pub(super) fn incomplete(missing: &[Missing]) -> Vec<String> {
             let options = Vec::from_iter(settings.iter().map(|setting| format!("--config {setting}=-1"))).join(" ");
             format!("Add {options} to keep the records, and lower the limit when they have been read.")
         }
+    }
     };
     let advice = BTreeSet::from_iter(missing.iter().map(advice));
     std::iter::once("Nothing was restored:".to_owned()).chain(items(missing)).chain(advice).collect()

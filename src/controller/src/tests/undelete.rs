@@ -70,7 +70,13 @@ fn undelete(fixture: &mut Fixture, request: UndeleteTopic) -> Result<(Uuid, Part
 
 #[test]
 fn the_best_log_leads_alone_if_it_is_known_to_be_complete() {
-    let missing = |down: &[i32], lost| Missing::Log { partition: 0, down: down.to_vec(), without_log: vec![], lost };
+    let missing = |down: &[i32], lost| Missing::Log {
+        partition: 0,
+        down: down.to_vec(),
+        without_log: vec![],
+        offline: vec![],
+        lost,
+    };
     let down = |down: &[i32]| Err(vec![missing(down, 0)]);
     let corrupt = KeptLogReport { lost: 2, ..log(false, 9, 9) };
     for (logs, expected) in [
@@ -228,10 +234,21 @@ fn logs_that_were_rebuilt_from_remote_storage_lead_but_are_not_taken_for_complet
     let (mut fixture, id) = deleted();
     let rebuilt = KeptLogReport { is_from_store: true, ..log(false, 7, 7) };
     let request = request(&fixture, id, vec![(1, rebuilt.clone()), (2, rebuilt), (3, log(true, 5, 5))]);
-    let missing = Missing::Log { partition: 0, down: vec![], without_log: vec![1, 2], lost: 0 };
+    let missing = Missing::Log { partition: 0, down: vec![], without_log: vec![1, 2], offline: vec![], lost: 0 };
     assert_eq!(undelete(&mut fixture, request.clone()), Err(vec![missing]));
     let (id, _) = undelete(&mut fixture, UndeleteTopic { allows_partial: true, ..request }).unwrap();
     assert_eq!(fixture.image().inheritance(id, 0).unwrap().end.offset, 7);
+}
+
+#[test]
+fn a_log_that_may_be_in_an_offline_directory_is_not_called_lost() {
+    let (mut fixture, id) = deleted();
+    let mut request = request(&fixture, id, vec![(1, log(true, 9, 9)), (2, log(true, 9, 9))]);
+    request.brokers.values_mut().for_each(|broker| broker.reports.clear());
+    request.brokers.get_mut(&2).unwrap().has_offline_directory = true;
+    let missing = Missing::Log { partition: 0, down: vec![], without_log: vec![1], offline: vec![2], lost: 0 };
+    assert_eq!(undelete(&mut fixture, request.clone()), Err(vec![missing]));
+    undelete(&mut fixture, UndeleteTopic { allows_partial: true, ..request }).unwrap();
 }
 
 #[test]
@@ -269,7 +286,7 @@ fn a_partition_whose_brokers_are_all_down_starts_empty_on_another() {
 #[test]
 fn retention_may_take_only_records_that_all_groups_have_read() {
     let groups = |coordinators, lowest: &[(i32, i64)]| {
-        Some(GroupPositions { coordinators, lowest: lowest.iter().copied().collect() })
+        Some(GroupPositions { coordinators, lowest: lowest.iter().copied().collect(), subscribed: 1 })
     };
     let cases = [
         (Expired::Oldest, false, groups(2, &[]), None),
@@ -311,6 +328,9 @@ fn a_topic_is_replaced_only_if_the_undelete_succeeds_and_it_is_kept() {
     let recreated = recreate(&mut fixture, "retention.ms", "7");
     assert!(undelete(&mut fixture, UndeleteTopic { brokers: Default::default(), ..request.clone() }).is_err());
     assert_eq!(fixture.image().topic_id("t"), Some(recreated));
+    let mut consumed = request.clone();
+    consumed.brokers.get_mut(&1).unwrap().groups = Some(GroupPositions { subscribed: 2, ..GroupPositions::default() });
+    assert_eq!(undelete(&mut fixture, consumed), Err(vec![Missing::Consumers { groups: 2 }]));
     let (restored, _) = undelete(&mut fixture, request.clone()).unwrap();
     assert_eq!(undelete(&mut fixture, request.clone()).unwrap().0, restored, "a repeated request changes nothing");
     assert!(matches!(fixture.image().fate(recreated), Fate::Kept(_)));

@@ -5,6 +5,7 @@ use super::DeleteTopics;
 use crate::log_report::LogEnd;
 use crate::notes::deletions::Deletion;
 use ottla_base::ids::Uuid;
+use ottla_base::words::counted;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -39,6 +40,9 @@ pub struct Undelete {
     /// Whether to delete a topic that has the new name, in the same step.
     #[serde(default)]
     pub replaces: bool,
+    /// Whether retention must spare the records even if `configs` repeats the values that the topic had.
+    #[serde(default)]
+    pub never_confirms: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,6 +71,9 @@ pub struct Restored {
     /// The id of the topic that had the name, and is now kept as a deleted topic.
     #[serde(default)]
     pub replaced: Option<Uuid>,
+    /// Whether an earlier request has restored the topic, so that this one has changed nothing.
+    #[serde(default)]
+    pub is_repeated: bool,
     /// Whether the cluster has an authorizer, and the ACLs of the old name do not apply to the topic.
     #[serde(default)]
     pub has_other_acls: bool,
@@ -117,6 +124,9 @@ pub enum Missing {
         down: Vec<i32>,
         /// The brokers that had one at the deletion, and have lost or removed it.
         without_log: Vec<i32>,
+        /// The brokers that may have such a log in a log directory that is offline.
+        #[serde(default)]
+        offline: Vec<i32>,
         /// How many offsets the best log has lost. They stay unreadable after a restore, because a broker that returns
         /// may still repair them.
         lost: i64,
@@ -129,6 +139,11 @@ pub enum Missing {
     },
     RemoteSegments {
         partition: i32,
+    },
+    /// Groups with members read the topic that is to be replaced. They would keep their positions in that topic, and
+    /// so skip restored records.
+    Consumers {
+        groups: usize,
     },
     /// Retention would delete records right after the restore. This cannot be given up.
     Expired {
@@ -159,13 +174,16 @@ pub enum Loss {
 impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Missing::Log { partition, down, without_log, lost } => {
+            Missing::Log { partition, down, without_log, offline, lost } => {
                 write!(f, "partition {partition} has no log that is known to be complete")?;
                 down.iter().try_for_each(|id| write!(f, "; broker {id} may have one, but does not respond"))?;
                 without_log.iter().try_for_each(|id| write!(f, "; broker {id} no longer has one"))?;
+                offline
+                    .iter()
+                    .try_for_each(|id| write!(f, "; broker {id} may have one in an offline log directory"))?;
                 if *lost > 0 {
                     write!(f, "; {lost} of its offsets are corrupt, and stop consumers until `ottla accept-loss`")
-                } else if down.is_empty() && without_log.is_empty() {
+                } else if down.is_empty() && without_log.is_empty() && offline.is_empty() {
                     write!(f, "; the best one ends before the last committed record")
                 } else {
                     Ok(())
@@ -187,6 +205,11 @@ impl fmt::Display for Missing {
                 let (first, last) = (offsets.start, offsets.end.saturating_sub(1));
                 write!(f, "retention would delete the offsets {first} to {last} of partition {partition}, {why}")
             }
+            Missing::Consumers { groups } => write!(
+                f,
+                "the topic that has the name is being read by {}, whose consumers would skip restored records",
+                counted(groups, "group")
+            ),
             Missing::RemoteSegments { partition } => {
                 write!(f, "partition {partition} is missing segments in remote storage")
             }
@@ -203,9 +226,9 @@ pub struct KeptLogsRequest {
     /// The broker applies the metadata up to this offset first.
     pub metadata_offset: i64,
     pub question: KeptLogsQuestion,
-    /// For reports, the settings that replace those of the deleted topic.
+    /// For reports, what the user has asked for.
     #[serde(default)]
-    pub configs: Vec<(String, String)>,
+    pub wanted: Undelete,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -232,9 +255,12 @@ pub struct KeptLogs {
     /// It comes with the reports, unless a coordinator of the broker cannot respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<GroupPositions>,
-    /// Why the broker could not list the remote segments, or rebuild a missing log from them.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub store_error: Option<String>,
+    /// By partition, why the broker could not list the remote segments, or rebuild its log from them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub store_errors: BTreeMap<i32, String>,
+    /// Whether the broker may have further logs, which it cannot reach now.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_offline_directory: bool,
 }
 
 /// How far the groups of one broker's coordinators had read a deleted topic.
@@ -244,6 +270,8 @@ pub struct GroupPositions {
     pub coordinators: usize,
     /// The lowest position of a group, by partition. It is empty if no group has an offset in the topic.
     pub lowest: BTreeMap<i32, i64>,
+    /// The number of groups whose members subscribe to the name that the topic is to get.
+    pub subscribed: usize,
 }
 
 /// What a broker has found when it opened a kept log.

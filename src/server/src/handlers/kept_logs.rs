@@ -3,7 +3,7 @@
 //! Behaviour
 //! - The caller needs CLUSTER_ACTION. It has authorized the user of `ottla undelete`.
 //! - The broker first applies the metadata that the caller has seen.
-//! - Before it reports the logs of a tiered topic, it rebuilds the missing ones from remote storage.
+//! - Before it reports the logs of a tiered topic, it rebuilds those that have less than remote storage.
 
 use crate::node::Node;
 use crate::request::context::RequestContext;
@@ -14,7 +14,7 @@ use ottla_base::ids::Uuid;
 use ottla_controller::wire;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::image::MetadataImage;
-use ottla_metadata::requests::undelete::{KEPT_LOGS_TAG, KeptLogs, KeptLogsQuestion, KeptLogsRequest};
+use ottla_metadata::requests::undelete::{KEPT_LOGS_TAG, KeptLogs, KeptLogsQuestion, KeptLogsRequest, Undelete};
 use ottla_net::time;
 use ottla_protocol::api::PEER;
 use ottla_storage::remote_log::RemoteSegments;
@@ -41,11 +41,11 @@ pub(super) async fn ask_all(
     node: &Arc<Node>,
     image: &MetadataImage,
     question: KeptLogsQuestion,
-    configs: &[(String, String)],
+    wanted: &Undelete,
 ) -> BTreeMap<i32, KeptLogs> {
     let mut asking = JoinSet::new();
     for id in image.alive_brokers().map(|broker| broker.id) {
-        let request = KeptLogsRequest { metadata_offset: image.last_offset(), question, configs: configs.to_vec() };
+        let request = KeptLogsRequest { metadata_offset: image.last_offset(), question, wanted: wanted.clone() };
         let node = Arc::clone(node);
         asking.spawn(async move { Some((id, ask(node, id, request).await?)) });
     }
@@ -68,55 +68,68 @@ async fn respond(node: Arc<Node>, request: KeptLogsRequest) -> Result<KeptLogs, 
         return Err(ApiError::bare(KafkaError::RequestTimedOut));
     }
     let image = node.metadata.image_full();
-    let mut response = KeptLogs { broker_epoch: node.controller.broker_epoch(), ..KeptLogs::default() };
-    let remote = match request.question {
-        KeptLogsQuestion::Reports(id) => prepare_reports(&node, id, &image, &mut response).await,
-        KeptLogsQuestion::Sizes | KeptLogsQuestion::Erase => BTreeMap::new(),
+    let mut response = KeptLogs {
+        broker_epoch: node.controller.broker_epoch(),
+        has_offline_directory: !node.replicas.directories().offline_ids().is_empty(),
+        ..KeptLogs::default()
     };
-    let work = move || {
-        let replicas = &node.replicas;
-        match request.question {
-            KeptLogsQuestion::Sizes => {
-                response.sizes = replicas.kept_sizes(&image);
-                response.is_low_on_space = replicas.is_too_full_to_keep();
-            }
-            KeptLogsQuestion::Reports(id) => {
-                let remote = |index| remote.get(&index).cloned().unwrap_or_default();
-                response.reports = replicas.report_kept(id, &request.configs, remote, &image);
-            }
-            KeptLogsQuestion::Erase => {
+    match request.question {
+        KeptLogsQuestion::Sizes => {
+            let measure = move || (node.replicas.kept_sizes(&image), node.replicas.is_too_full_to_keep());
+            (response.sizes, response.is_low_on_space) = blocking(measure).await?;
+        }
+        KeptLogsQuestion::Reports(id) => add_reports(&node, id, request.wanted, &image, &mut response).await?,
+        KeptLogsQuestion::Erase => {
+            let erase = move || {
                 let latest = || Arc::clone(&node.metadata.latest());
-                let left = replicas.directories().indexes().filter(|it| !replicas.remove_kept_logs(*it, latest));
-                if left.count() > 0 {
-                    return Err(ApiError::bare(KafkaError::KafkaStorageError));
-                }
+                node.replicas.directories().indexes().filter(|it| !node.replicas.remove_kept_logs(*it, latest)).count()
+            };
+            if blocking(erase).await? > 0 {
+                return Err(ApiError::bare(KafkaError::KafkaStorageError));
             }
         }
-        Ok(response)
-    };
-    tokio::task::spawn_blocking(work).await.unwrap_or_else(|_| Err(ApiError::bare(KafkaError::BrokerNotAvailable)))
+    }
+    Ok(response)
 }
 
-/// Adds the groups' positions to `response`, and rebuilds missing logs. Returns the remote segments by partition.
-async fn prepare_reports(
-    node: &Node,
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, ApiError> {
+    tokio::task::spawn_blocking(work).await.map_err(|_| ApiError::bare(KafkaError::BrokerNotAvailable))
+}
+
+/// Adds the reports of a topic's logs to `response`, and the positions of its groups.
+async fn add_reports(
+    node: &Arc<Node>,
     id: Uuid,
+    wanted: Undelete,
     image: &Arc<MetadataImage>,
     response: &mut KeptLogs,
-) -> BTreeMap<i32, RemoteSegments> {
-    let Some((deletion, partitions)) = image.deletion(id).zip(image.deleted_partitions(id)) else {
-        return BTreeMap::new();
-    };
+) -> Result<(), ApiError> {
+    let Some((deletion, partitions)) = image.deletion(id).zip(image.deleted_partitions(id)) else { return Ok(()) };
     let partitions = i32::try_from(partitions.len()).unwrap_or(i32::MAX);
-    response.groups = node.groups.kept_positions(deletion, partitions).await.ok();
-    let Some(remote) = node.remote.as_ref().filter(|_| image.was_tiered(id)) else { return BTreeMap::new() };
-    let segments = match remote.kept_segments(id, partitions).await {
+    let name = wanted.name.as_ref().unwrap_or(&deletion.name);
+    response.groups = node.groups.kept_positions(deletion, partitions, name).await.ok();
+    let report = |segments: BTreeMap<i32, RemoteSegments>| {
+        let (node, wanted, image) = (Arc::clone(node), wanted.clone(), Arc::clone(image));
+        blocking(move || node.replicas.report_kept(id, &wanted, |index| segments.get(&index).cloned(), &image))
+    };
+    let Some(remote) = node.remote.as_ref().filter(|_| image.was_tiered(id)) else {
+        response.reports = report((0..partitions).map(|index| (index, RemoteSegments::default())).collect()).await?;
+        return Ok(());
+    };
+    // Without the remote segments, a report would not say what retention deletes.
+    let mut segments = match remote.kept_segments(id, partitions).await {
         Ok(segments) => segments,
         Err(error) => {
-            response.store_error = Some(error.to_string());
-            return BTreeMap::new();
+            response.store_errors = (0..partitions).map(|index| (index, error.to_string())).collect();
+            return Ok(());
         }
     };
-    response.store_error = remote.rebuild_kept(deletion, image).await.err().map(|error| error.to_string());
-    segments
+    response.reports = report(segments.clone()).await?;
+    let rebuilds = remote.rebuild_kept(deletion, &response.reports, image).await;
+    segments.retain(|index, _| rebuilds.get(index).is_some_and(Result::is_ok));
+    response.reports.retain(|index, _| !rebuilds.contains_key(index));
+    response.reports.extend(report(segments).await?);
+    response.store_errors =
+        rebuilds.into_iter().filter_map(|(index, it)| Some((index, it.err()?.to_string()))).collect();
+    Ok(())
 }

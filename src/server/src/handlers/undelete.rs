@@ -21,7 +21,7 @@ use bytes::Bytes;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::{Uuid, ZERO_UUID, uuid_to_text};
 use ottla_config::keys::topic::{RETENTION_BYTES, RETENTION_MS};
-use ottla_config::layers::DELETED_RETENTION;
+use ottla_config::layers::{DELETED_FREE_DISK, DELETED_RETENTION};
 use ottla_controller::topics::validate_topic_name;
 use ottla_controller::undelete::repeated;
 use ottla_controller::wire;
@@ -107,7 +107,7 @@ async fn list(context: &RequestContext) -> Result<UndeleteResponse, ApiError> {
     if deletions.is_empty() {
         return Ok(UndeleteResponse::Listed(Vec::new()));
     }
-    let brokers = ask_all(context.node(), &image, KeptLogsQuestion::Sizes, &[]).await;
+    let brokers = ask_all(context.node(), &image, KeptLogsQuestion::Sizes, &Undelete::default()).await;
     let is_size_hidden = !context.may(Operation::Describe, Resource::Cluster);
     let listed = |deletion: Deletion| {
         let all = image.deleted_partitions(deletion.id).unwrap_or_default();
@@ -115,7 +115,9 @@ async fn list(context: &RequestContext) -> Result<UndeleteResponse, ApiError> {
         let largest = |index| brokers.values().filter_map(|logs| logs.sizes.get(&(deletion.id, index))).max().copied();
         let sizes = Vec::from_iter((0..).take(all.len()).map(largest));
         let without_log = || all.iter().zip(&sizes).filter(|(_, size)| size.is_none()).map(|(partition, _)| partition);
-        let have_responded = |it: &&DeletedPartition| it.replicas.iter().all(|id| brokers.contains_key(id));
+        let have_responded = |it: &&DeletedPartition| {
+            it.replicas.iter().all(|id| brokers.get(id).is_some_and(|it| !it.has_offline_directory))
+        };
         let topic = Resource::Topic(&deletion.name);
         let may_delete = context.may(Operation::Delete, Resource::Cluster) || context.may(Operation::Delete, topic);
         let settings = context.node().replicas.settings_with(&deletion.name, Some(&image.deleted_configs(deletion.id)));
@@ -139,7 +141,7 @@ async fn list(context: &RequestContext) -> Result<UndeleteResponse, ApiError> {
 
 /// Returns the brokers that have too little disk space to keep a topic, if they have all replicas of a partition.
 pub async fn too_full_to_keep(node: &Arc<Node>, topic: &TopicImage) -> Vec<i32> {
-    let mut brokers = ask_all(node, &node.metadata.image_full(), KeptLogsQuestion::Sizes, &[]).await;
+    let mut brokers = ask_all(node, &node.metadata.image_full(), KeptLogsQuestion::Sizes, &Undelete::default()).await;
     brokers.retain(|_, response| response.is_low_on_space);
     let lost = topic.partitions.values().filter(|it| it.replicas.iter().all(|id| brokers.contains_key(id)));
     Vec::from_iter(BTreeSet::from_iter(lost.flat_map(|partition| partition.replicas.iter().copied())))
@@ -161,20 +163,23 @@ async fn undelete(context: &RequestContext, wanted: &Undelete, name: &str) -> Re
         // This logs the denial.
         context.authorize(Operation::Alter, Resource::Cluster).map_err(denied)?;
     }
-    if let Some(existing) = existing.filter(|_| !wanted.replaces) {
-        return Err(name_taken(&image, existing, deletion));
+    match existing {
+        Some(existing) if wanted.replaces => check_is_kept(node, existing).await?,
+        Some(existing) => return Err(name_taken(&image, existing, deletion)),
+        None => {}
     }
     let partitions = image.deleted_partitions(deletion.id).unwrap_or_default().len();
     let replaced = existing.map_or(0, |topic| topic.partition_count());
     Mutations::of(context, 0).map_or(Ok(()), |mut quota| quota.record(partitions + replaced))?;
-    let reports = || ask_all(node, &image, KeptLogsQuestion::Reports(deletion.id), &wanted.configs);
+    let reports = || ask_all(node, &image, KeptLogsQuestion::Reports(deletion.id), wanted);
     let mut brokers = reports().await;
     let mut without_remote_segments = Vec::new();
     if image.was_tiered(deletion.id) {
-        without_remote_segments = prepare_remote(node, &image, deletion, name, &brokers).await?;
+        check_tiered_reports(&image, &brokers)?;
+        without_remote_segments = prepare_remote(node, deletion, name, partitions).await?;
         // That may have taken longer than the brokers hold their logs.
         brokers = reports().await;
-        check_store(&brokers)?;
+        check_tiered_reports(&image, &brokers)?;
     }
     let request = UndeleteTopic {
         id: deletion.id,
@@ -217,23 +222,19 @@ fn name_taken(image: &MetadataImage, existing: &TopicImage, deletion: &Deletion)
     ApiError::new(KafkaError::TopicAlreadyExists, text)
 }
 
-/// Fails unless every broker has seen remote storage. Otherwise records there could be given up, or left to retention.
-fn check_store(responses: &BTreeMap<i32, KeptLogs>) -> Result<(), ApiError> {
-    let failure = responses.iter().find_map(|(id, response)| Some((id, response.store_error.as_ref()?)));
-    let Some((id, error)) = failure else { return Ok(()) };
-    let text =
-        format!("Broker {id} cannot read the topic's remote segments: {error}. The topic is still kept. Try again.");
-    Err(ApiError::new(KafkaError::KafkaStorageError, text))
+/// Fails if the brokers would remove the records of `topic` as soon as it is replaced.
+async fn check_is_kept(node: &Arc<Node>, topic: &TopicImage) -> Result<(), ApiError> {
+    let Some(id) = too_full_to_keep(node, topic).await.first().copied() else { return Ok(()) };
+    let text = format!(
+        "Topic '{}' is not replaced, because broker {id} has too little free disk space to keep it as a deleted topic. \
+         Free some, lower {DELETED_FREE_DISK}, or choose another name.",
+        topic.name
+    );
+    Err(ApiError::new(KafkaError::PolicyViolation, text))
 }
 
-/// Gives the remote segments to the topic that is about to be restored. Returns the partitions that have lost some.
-async fn prepare_remote(
-    node: &Node,
-    image: &MetadataImage,
-    deletion: &Deletion,
-    name: &str,
-    responses: &BTreeMap<i32, KeptLogs>,
-) -> Result<Vec<i32>, ApiError> {
+/// Fails unless the `responses` account for what a tiered topic has in remote storage, which could be given up otherwise.
+fn check_tiered_reports(image: &MetadataImage, responses: &BTreeMap<i32, KeptLogs>) -> Result<(), ApiError> {
     if let Some(silent) = image.alive_brokers().find(|broker| !responses.contains_key(&broker.id)) {
         let text = format!(
             "Broker {} does not respond. If it runs Kafka or an earlier release, it may delete the topic's remote \
@@ -242,10 +243,22 @@ async fn prepare_remote(
         );
         return Err(ApiError::new(KafkaError::BrokerNotAvailable, text));
     }
+    // A broker reports a log only if it has all that the store has.
+    let has_no_log = |index: &i32| responses.values().all(|response| !response.reports.contains_key(index));
+    let mut failures = responses.iter().flat_map(|(id, response)| response.store_errors.iter().map(move |it| (id, it)));
+    let Some((id, (index, error))) = failures.find(|(_, (index, _))| has_no_log(index)) else { return Ok(()) };
+    let text = format!(
+        "Broker {id} cannot restore partition {index} from its remote segments: {error}. The topic is still kept. Fix any \
+         cause, and try again, which continues this work."
+    );
+    Err(ApiError::new(KafkaError::KafkaStorageError, text))
+}
+
+/// Gives the remote segments to the topic that is about to be restored. Returns the partitions that have lost some.
+async fn prepare_remote(node: &Node, deletion: &Deletion, name: &str, partitions: usize) -> Result<Vec<i32>, ApiError> {
     // This error makes the command ask the next broker.
     let text = "The topic was tiered, and this broker has no tiered storage.";
     let remote = node.remote.as_ref().ok_or_else(|| ApiError::new(KafkaError::BrokerNotAvailable, text))?;
-    let partitions = image.deleted_partitions(deletion.id).unwrap_or_default().len();
     remote.prepare_undelete(deletion, name, i32::try_from(partitions).unwrap_or(i32::MAX)).await
 }
 
@@ -257,7 +270,7 @@ async fn purge(context: &RequestContext, topic: &str, id: Option<Uuid>) -> Resul
     let image = current_image(node).await?;
     // Somebody may have restored one of them meanwhile.
     ids.retain(|id| matches!(image.fate(*id), Fate::Erased));
-    let confirmed = ask_all(node, &image, KeptLogsQuestion::Erase, &[]).await;
+    let confirmed = ask_all(node, &image, KeptLogsQuestion::Erase, &Undelete::default()).await;
     let pending_brokers = image.brokers().map(|broker| broker.id).filter(|id| !confirmed.contains_key(id)).collect();
     Ok(UndeleteResponse::Purged { ids, pending_brokers })
 }

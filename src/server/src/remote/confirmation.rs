@@ -138,7 +138,7 @@ impl RemoteLogManager {
         Err(Error(why.to_owned()))
     }
 
-    async fn presence(&self, segment: &RemoteSegment) -> Result<Presence> {
+    pub(super) async fn presence(&self, segment: &RemoteSegment) -> Result<Presence> {
         let limits = self.limits.load_full();
         let _permit = limits.expirers.acquire().await?;
         self.store.presence(segment).await

@@ -35,6 +35,8 @@ pub(super) struct State {
     pub unsealed: Option<Arc<Replica>>,
     /// Until then the log does not yield to a shortage of disk space, because a controller may be choosing it.
     pub held_until_mono_ms: u64,
+    /// The end offset or the higher high watermark, and the last leader epoch, that the log's last report had.
+    pub reported_end: Option<(i64, i32)>,
     /// Whether the log has been adopted or given up.
     pub is_gone: bool,
 }

@@ -214,22 +214,29 @@ impl GroupCoordinators {
         .await
     }
 
-    /// Returns how far the groups of this node had read a kept topic.
+    /// Returns how far the groups of this node had read a kept topic, which is to be restored as `name`.
     pub(crate) async fn kept_positions(
         &self,
         deletion: &Deletion,
         partitions: i32,
+        name: &str,
     ) -> Result<GroupPositions, KafkaError> {
         let shards = self.read_all(
-            Arc::new((deletion.clone(), partitions)),
+            Arc::new((deletion.clone(), partitions, name.to_owned())),
             // Nothing counts the kept offsets, and this is rare.
             |_, _| STEPS_LARGE,
-            |coordinator, topic| coordinator.lowest_kept_positions(&topic.0, topic.1),
+            |coordinator, query| {
+                let (deletion, partitions, name) = &**query;
+                (coordinator.lowest_kept_positions(deletion, *partitions), coordinator.subscribed_groups(name))
+            },
         );
-        let shards = shards.await?;
-        let mut positions = GroupPositions { coordinators: shards.len(), ..GroupPositions::default() };
-        for (partition, offset) in shards.into_iter().flatten() {
-            positions.lowest.entry(partition).and_modify(|lowest| *lowest = offset.min(*lowest)).or_insert(offset);
+        let mut positions = GroupPositions::default();
+        for (lowest, subscribed) in shards.await? {
+            positions.coordinators += 1;
+            positions.subscribed += subscribed;
+            for (partition, offset) in lowest {
+                positions.lowest.entry(partition).and_modify(|lowest| *lowest = offset.min(*lowest)).or_insert(offset);
+            }
         }
         Ok(positions)
     }

@@ -102,6 +102,12 @@ impl GroupCoordinator {
         self.offset_manager().lowest_kept_positions(deletion, partitions)
     }
 
+    /// The number of groups whose members read a topic, and commit their positions in it.
+    pub fn subscribed_groups(&self, topic: &str) -> usize {
+        let committing = self.groups.iter_latest().filter(|(_, group)| !matches!(group, Group::Share(_)));
+        committing.filter(|(_, group)| !group.is_empty() && group.is_subscribed_to(topic)).count()
+    }
+
     /// The partitions for which a share group has offsets; none for any other group.
     pub fn initialized_partitions(&self, group_id: &str) -> Partitions {
         self.share_group(group_id).map(|group| group.initialized().clone()).unwrap_or_default()

@@ -84,7 +84,7 @@ impl ReplicaManager {
         state.held_until_mono_ms = u64::MAX;
         let settings = self.settings_with(topic, image.topic_configs(topic));
         let opening = self.opening(&entry.log, &settings, change.partition.replicas.len());
-        if !self.trim(&entry.log, change.topic_id, &opening, image).map_err(|error| (directory, error))? {
+        if !self.trim((&entry.log, &state), change.topic_id, &opening, image).map_err(|error| (directory, error))? {
             return Ok(None);
         }
         let closed = entry.log.closed(&*self.storage).map_err(|error| (directory, error.into()))?;

@@ -11,7 +11,7 @@ use ottla_config::keys;
 use ottla_config::topic::TopicSettings;
 use ottla_metadata::image::{ConfigResource, MetadataImage};
 use ottla_metadata::notes::deletions::{Deletion, Fate};
-use ottla_metadata::requests::undelete::KeptLogReport;
+use ottla_metadata::requests::undelete::{KeptLogReport, Undelete};
 use ottla_storage::log::{LogError, OpenParams};
 use ottla_storage::log_dirs::names::kept_dir_name;
 use ottla_storage::log_manager::kept::{Closed, KeptLog, Opening, Outlook, RemoteEnd, Trimmed, expiry_of, lineage};
@@ -98,7 +98,12 @@ impl ReplicaManager {
     pub(super) fn kept_log_of(&self, id: Uuid, index: i32, image: &MetadataImage) -> Option<Arc<Entry>> {
         let is_usable =
             |it: &Arc<Entry>| !self.directories.is_offline(it.log.directory) && it.log.exists(&*self.storage);
-        lineage(image, id).flat_map(|id| self.kept.of_partition(id, index)).find(is_usable)
+        let of_topic = |id: Uuid| {
+            let usable = self.kept.of_partition(id, index).into_iter().filter(is_usable);
+            // A log may have been rebuilt while the directory of the original was offline.
+            usable.min_by_key(|entry| entry.log.has_yielded(&*self.storage))
+        };
+        lineage(image, id).find_map(of_topic)
     }
 
     /// Returns the size of each kept log that has not yielded, by the id of its kept topic and its partition.
@@ -130,12 +135,15 @@ impl ReplicaManager {
     /// Returns false if the log must not be used.
     pub(super) fn trim(
         &self,
-        log: &KeptLog,
+        (log, state): (&KeptLog, &State),
         id: Uuid,
         opening: &Opening<'_>,
         image: &MetadataImage,
     ) -> Result<bool, LogError> {
         let Some(inherited) = image.inherited_end(log.topic_id, id, log.index) else { return Ok(true) };
+        if state.reported_end.is_some_and(|(offset, epoch)| inherited.covers(offset, epoch)) {
+            return Ok(true);
+        }
         let trimmed = log.trim(inherited, opening)?;
         if let Trimmed::From(offset) = trimmed {
             tracing::info!(
@@ -146,13 +154,13 @@ impl ReplicaManager {
         Ok(trimmed != Trimmed::Unusable)
     }
 
-    /// Opens the kept logs of a topic and describes them. They do not yield for [`HOLD_MS`] afterwards. `configs` are the
-    /// settings of the request, and `remote` returns a partition's remote segments.
+    /// Opens the kept logs of a topic and describes them. They do not yield for [`HOLD_MS`] afterwards. `remote` returns
+    /// a partition's remote segments, or `None` if the partition is to be left out.
     pub(crate) fn report_kept(
         &self,
         id: Uuid,
-        configs: &[(String, String)],
-        remote: impl Fn(i32) -> RemoteSegments,
+        wanted: &Undelete,
+        remote: impl Fn(i32) -> Option<RemoteSegments>,
         image: &MetadataImage,
     ) -> BTreeMap<i32, KeptLogReport> {
         let (Some(deletion), Some(partitions)) = (image.deletion(id), image.deleted_partitions(id)) else {
@@ -160,12 +168,14 @@ impl ReplicaManager {
         };
         let mut overrides = image.deleted_configs(id);
         let former = self.settings_with(&deletion.name, Some(&overrides));
-        overrides.extend(configs.iter().cloned());
+        overrides.extend(wanted.configs.iter().cloned());
         let config = log_config(&self.settings_with(&deletion.name, Some(&overrides)));
-        let given = Vec::from_iter(configs.iter().map(|(key, _)| key.as_str()));
+        let given = wanted.configs.iter().filter(|_| !wanted.never_confirms);
+        let given = Vec::from_iter(given.map(|(key, _)| key.as_str()));
         let ahead_ms = self.config.logs.retention_check_interval_ms.min(RETENTION_AHEAD_MS_MAX);
         let mut reported = Vec::new();
         for (index, partition) in (0..).zip(&partitions) {
+            let Some(remote) = remote(index) else { continue };
             let Some(entry) = self.kept_log_of(id, index, image) else { continue };
             let mut state = entry.state.lock();
             if state.is_gone {
@@ -173,9 +183,9 @@ impl ReplicaManager {
             }
             self.seal(&entry.log, &mut state);
             let opening = self.opening(&entry.log, &former, partition.replicas.len());
-            let outlook = Outlook { config: &config, given: &given, remote: &remote(index), ahead_ms };
+            let outlook = Outlook { config: &config, given: &given, remote: &remote, ahead_ms };
             let report = |is_usable: bool| is_usable.then(|| entry.log.report(id, &opening, &outlook)).transpose();
-            let result = self.trim(&entry.log, id, &opening, image).and_then(report);
+            let result = self.trim((&entry.log, &state), id, &opening, image).and_then(report);
             drop(state);
             match result {
                 Ok(report) => reported.extend(report.map(|report| (report, entry))),
@@ -191,19 +201,14 @@ impl ReplicaManager {
         let hold = |(report, entry): (KeptLogReport, Arc<Entry>)| {
             let mut state = entry.state.lock();
             state.held_until_mono_ms = until_ms;
+            let last_epoch = report.end.epochs.last().map_or(-1, |(epoch, _)| *epoch);
+            state.reported_end = Some((report.end.offset.max(report.high_watermark), last_epoch));
             (!state.is_gone).then_some((entry.log.index, report))
         };
         reported.into_iter().filter_map(hold).collect()
     }
 
-    /// Returns the partitions of a kept topic that this broker would get, and of which it has no log.
-    pub(crate) fn without_kept_log(&self, id: Uuid, image: &MetadataImage) -> Vec<i32> {
-        let partitions = (0..).zip(image.deleted_partitions(id).unwrap_or_default());
-        let own = partitions.filter(|(index, old)| old.next_replicas(image, *index).contains(&self.node_id));
-        own.map(|(index, _)| index).filter(|index| self.kept_log_of(id, *index, image).is_none()).collect()
-    }
-
-    /// Gives a partition of a kept, tiered topic a log that continues after its remote segments.
+    /// Gives a partition of a kept, tiered topic a log that continues after its remote segments, in place of a shorter one.
     pub(crate) fn rebuild_kept(
         &self,
         deletion: &Deletion,
@@ -222,9 +227,11 @@ impl ReplicaManager {
             return Err(LogError::Rejected("it has just been removed".to_owned()));
         }
         state.held_until_mono_ms = state.held_until_mono_ms.max(self.clock.now().mono_ms.saturating_add(HOLD_MS));
-        if entry.log.exists(&*self.storage) {
-            return Ok(());
+        // Only a report shows where a log ends. One that cannot be opened may have more than the store.
+        if entry.log.exists(&*self.storage) && state.reported_end.is_none() {
+            return Err(LogError::Rejected(format!("{} cannot be opened", entry.log.path.display())));
         }
+        state.reported_end = None;
         let settings = self.settings_with(&deletion.name, Some(&image.deleted_configs(deletion.id)));
         let rebuilt = entry.log.rebuild(remote, &self.opening(&entry.log, &settings, 1));
         self.review_kept_logs();

@@ -59,23 +59,27 @@ impl ReplicaManager {
         let topics =
             by_age.iter().map(|(&(_, id, name), logs)| (Yielding { id, name, is_tiered: image.was_tiered(id) }, logs));
         let free_percent = self.config.deleted_topics.free_disk_percent;
-        self.while_short(directory, free_percent, topics.map(|(topic, logs)| self.yield_topic(directory, topic, logs)));
-        // What is left of a tiered log is so small that it goes only if the volume is about to be full.
+        self.while_short(
+            || self.shortage(directory, free_percent),
+            topics.map(|(topic, logs)| self.yield_topic(directory, topic, logs)),
+        );
+        // What is left of a tiered log is small, and has its log start offset. It goes only if the inodes run out.
         let remains = |log: &KeptLog, state: &State| {
             (!self.is_held(state) && log.has_yielded(&*self.storage)).then(|| log.footprint(&*self.storage))
         };
-        self.while_short(directory, 0, by_age.values().map(|logs| self.discard_kept(directory, logs, remains).0));
+        let of_inodes = || Shortage { bytes: 0, ..self.shortage(directory, 0) };
+        self.while_short(of_inodes, by_age.values().map(|logs| self.discard_kept(directory, logs, remains).0));
         is_done
     }
 
-    /// Takes steps of `removals`, each of which returns what it has removed, until `free_percent` of a volume is free.
-    fn while_short(&self, directory: usize, free_percent: u8, mut removals: impl Iterator<Item = Vec<Shortage>>) {
-        let mut shortage = self.shortage(directory, free_percent);
+    /// Takes steps of `removals`, each of which returns what it has removed, until `measure` finds no shortage.
+    fn while_short(&self, measure: impl Fn() -> Shortage, mut removals: impl Iterator<Item = Vec<Shortage>>) {
+        let mut shortage = measure();
         while !shortage.is_zero()
             && let Some(removed) = removals.next()
         {
             if !removed.is_empty() {
-                shortage = shortage.after(&removed, self.shortage(directory, free_percent));
+                shortage = shortage.after(&removed, measure());
             }
         }
     }

@@ -48,7 +48,11 @@ impl KeptLog {
 
     /// Makes a rebuilt log an ordinary one. The caller syncs its directory.
     pub(super) fn forget_yielding(&self, storage: &dyn Storage) -> Result<(), StorageError> {
-        let path = self.path.join(YIELDED);
+        self.remove_if_present(storage, YIELDED)
+    }
+
+    fn remove_if_present(&self, storage: &dyn Storage, name: &str) -> Result<(), StorageError> {
+        let path = self.path.join(name);
         match storage.remove_file(&path) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(StorageError::new(path, error)),
             _ => Ok(()),
@@ -56,7 +60,7 @@ impl KeptLog {
     }
 
     /// Creates a log without local records that continues after `remote`. It does nothing if all remote records had been
-    /// deleted. Precondition: the log does not [exist](Self::exists), and the configuration is tiered.
+    /// deleted. Precondition: the configuration is tiered, and any local records end before the remote ones.
     pub fn rebuild(&self, remote: RemoteEnd, opening: &Opening<'_>) -> Result<(), LogError> {
         let storage = &**opening.storage;
         let former = self.former(storage)?;
@@ -67,11 +71,12 @@ impl KeptLog {
         if !self.has_yielded(storage) {
             self.leave_state(storage, former)?;
         }
+        // The log does not exist from here until it is complete again.
+        self.remove_if_present(storage, CLOSED)?;
+        storage.sync_dir(&self.path).map_err(|error| StorageError::of_sync(&self.path, error))?;
         let files = storage.read_dir(&self.path).map_err(|error| StorageError::new(&self.path, error))?;
-        // An interrupted rebuild has left these.
-        for path in files.iter().filter(|file| file.name != YIELDED).map(|file| self.path.join(&file.name)) {
-            storage.remove_file(&path).map_err(|error| StorageError::new(path, error))?;
-        }
+        let mut old = files.iter().filter(|file| file.name != YIELDED);
+        old.try_for_each(|file| self.remove_if_present(storage, &file.name))?;
         let mut log = self.open(opening, Closed { is_synced: true, ..Closed::default() })?;
         log.start_after_remote(start..end, remote.epochs, &remote.producer_snapshot, opening.now)?;
         log.close_clean(opening.now)?;

@@ -189,6 +189,7 @@ pub(super) async fn undelete(writer: &Writer<'_>, body: Value) -> HttpResult {
         allows_partial: fields.flag("partial")?,
         configs: configs.collect(),
         replaces: fields.flag("replace")?,
+        never_confirms: true,
     });
     let texts = |missing: &[Missing]| Vec::from_iter(missing.iter().map(Missing::to_string));
     match as_user::undelete(writer.node, writer.user.caller(), request).await {
@@ -204,6 +205,8 @@ pub(super) async fn undelete(writer: &Writer<'_>, body: Value) -> HttpResult {
             Ok(json!({
                 "result": "incomplete", "missing": texts(&missing), "settings": BTreeSet::from_iter(settings),
                 "awaits_brokers": missing.iter().any(|it| matches!(it, Missing::Log { down, .. } if !down.is_empty())),
+                "awaits_directories": missing.iter().any(|it| matches!(it, Missing::Log { offline, .. } if !offline.is_empty())),
+                "awaits_consumers": missing.iter().any(|it| matches!(it, Missing::Consumers { .. })),
                 "awaits_transactions": missing.iter().any(|it| matches!(it, Missing::Transaction { .. })),
                 "may_give_up": missing.iter().any(|it| !matches!(it, Missing::Expired { .. })),
             }))
