@@ -12,21 +12,22 @@
 //! 4. [`Lease::outlasts_change_ms`] have passed since this node saw the change, which was committed before that.
 //!
 //! From then on, the earlier leader has no shard or no lease. Without a lease it needs the confirmation of every replica
-//! that could have followed it as leader, and the first of them to lead has stopped fetching from it. So it responds to
+//! that [could have followed it](possible_successors), and the first of them to lead has stopped fetching from it. So it responds to
 //! no request that was sent after a response of the new coordinator.
 //!
 //! Every broker tracks all partitions of the topic, so that it also waits for the first of several leaders in a row.
 //! If it has missed a leader epoch, or has just started, every unfenced broker counts as an earlier leader.
 //!
-//! Not covered, because only a wait at every startup or without controllers could cover it:
-//! - This node starts and is elected within the time of rule 4 after a change that the earlier leader has missed, and at
-//!   startup that broker is unregistered or the partition has no leader.
-//! - An unclean election chooses a replica that the earlier leader takes for fenced, and so does not ask to confirm.
+//! Two actions of an operator are not covered:
+//! - A leader that has its lease is unregistered, and this node starts and is elected before that lease ends. The
+//!   metadata then has no trace of that broker, so every startup would have to wait.
+//! - An unclean election is forced, although the topic does not allow one, while the earlier leader is cut off from
+//!   the controllers. Otherwise no coordinator could serve without controllers while one of its replicas is down.
 
 use crate::broker_lifecycle::Limits;
 use crate::lease::Lease;
 use ottla_base::clock::Now;
-use ottla_metadata::partition::{NO_LEADER, PartitionRegistration};
+use ottla_metadata::partition::PartitionRegistration;
 use ottla_metadata::{BrokerRegistration, MetadataImage};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -130,10 +131,26 @@ impl Predecessors {
     }
 }
 
+/// Returns the followers that the controller could have elected without the leader's knowledge. An unfenced follower
+/// counts even outside the ISR, because the leader may have added it without learning the result.
+pub fn possible_successors(
+    partition: &PartitionRegistration,
+    image: &MetadataImage,
+    allows_unclean_election: bool,
+) -> Vec<i32> {
+    let is_electable = |id: &i32| {
+        allows_unclean_election
+            || partition.isr.contains(id)
+            || partition.elr.contains(id)
+            || image.broker(*id).is_some_and(|it| !it.fenced)
+    };
+    partition.replicas.iter().copied().filter(|id| *id != partition.leader).filter(is_electable).collect()
+}
+
 /// Who has stopped leading a partition from one image to the next.
 enum Replaced {
     Nobody,
-    /// The earlier image's leader, which may be [`NO_LEADER`].
+    /// The earlier image's leader, which is −1 if it had none.
     Leader(i32),
     Unknown,
 }
@@ -144,7 +161,7 @@ impl Replaced {
         match before {
             Some(before) if after.leader_epoch > before.leader_epoch.saturating_add(1) => Replaced::Unknown,
             Some(before) if after.leader != before.leader => Replaced::Leader(before.leader),
-            None if after.leader_epoch > 0 && after.leader != NO_LEADER => Replaced::Unknown,
+            None if after.leader_epoch > 0 => Replaced::Unknown,
             _ => Replaced::Nobody,
         }
     }

@@ -3,6 +3,7 @@
 use super::*;
 use ottla_base::ids::Uuid;
 use ottla_metadata::MetadataLoader;
+use ottla_metadata::partition::NO_LEADER;
 use ottla_record::generated::metadata::{
     MetadataRecord, PartitionChangeRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord, UnregisterBrokerRecord,
 };
@@ -184,15 +185,38 @@ fn a_leader_does_not_wait_for_itself() {
 }
 
 #[test]
-fn a_node_that_has_just_started_knows_no_earlier_leaders_but_takes_a_leaderless_partition_at_once() {
+fn a_node_that_has_just_started_awaits_every_unfenced_broker() {
+    for leader_at_startup in [3, NO_LEADER] {
+        let mut fixture = Fixture::starting();
+        fixture.elect(1, leader_at_startup);
+        assert_eq!(fixture.asked(), NOBODY);
+        fixture.elect(1, ME);
+        fixture.register(3, |record| record.fenced = true);
+        assert_eq!(fixture.asked(), [2, 4]);
+        assert_eq!(fixture.blocked(), [false, true]);
+    }
+}
+
+#[test]
+fn the_first_broker_of_a_stopped_cluster_waits_for_nobody() {
     let mut fixture = Fixture::starting();
     fixture.elect(0, NO_LEADER);
-    fixture.elect(1, 3);
+    (2..=4).for_each(|id| fixture.register(id, |record| record.fenced = true));
     assert_eq!(fixture.asked(), NOBODY);
     fixture.elect(0, ME);
     assert_eq!(fixture.asked(), NOBODY);
-    fixture.elect(1, ME);
+    assert_eq!(fixture.blocked(), [false, false]);
+}
+
+#[test]
+fn a_fenced_follower_outside_the_isr_can_succeed_only_by_an_unclean_election() {
+    let mut fixture = Fixture::running();
+    let change =
+        PartitionChangeRecord { partition_id: 0, topic_id: TOPIC_ID, isr: Some(vec![2]), ..Default::default() };
+    fixture.commit(&MetadataRecord::PartitionChange(change));
     fixture.register(3, |record| record.fenced = true);
-    assert_eq!(fixture.asked(), [2, 4]);
-    assert_eq!(fixture.blocked(), [false, true]);
+    let image = fixture.loader.image();
+    let partition = image.partition(TOPIC_ID, 0).unwrap();
+    assert_eq!(possible_successors(partition, image, false), [1]);
+    assert_eq!(possible_successors(partition, image, true), [1, 3]);
 }

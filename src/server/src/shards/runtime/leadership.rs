@@ -13,6 +13,7 @@ use crate::quorum::MetadataCache;
 use crate::replica::{Replica, ReplicaManager};
 use ottla_base::errors::KafkaError;
 use ottla_net::time::{self, Instant};
+use ottla_replication::predecessors::possible_successors;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -95,15 +96,12 @@ impl Leadership {
         view.is_leader && view.leader_epoch == self.leader_epoch
     }
 
-    /// Returns the followers that a clean election could choose, or `None` if the leader epoch has ended. An unfenced
-    /// follower counts even outside the ISR, because this leader may have added it without learning the result.
+    /// Returns the followers that must confirm, or `None` if the leader epoch has ended.
     fn possible_successors(&self) -> Option<Vec<i32>> {
         let image = self.metadata.latest();
         let partition = image.partition(self.replica.topic_id, self.replica.index)?;
-        let is_electable = |id: &i32| {
-            partition.isr.contains(id) || partition.elr.contains(id) || image.broker(*id).is_some_and(|it| !it.fenced)
-        };
-        let followers = partition.replicas.iter().copied().filter(|id| *id != partition.leader);
-        (partition.leader_epoch == self.leader_epoch).then(|| followers.filter(is_electable).collect())
+        let allows_unclean_election = self.replica.settings().unclean_leader_election_enable;
+        (partition.leader_epoch == self.leader_epoch)
+            .then(|| possible_successors(partition, &image, allows_unclean_election))
     }
 }
