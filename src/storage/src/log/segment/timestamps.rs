@@ -5,7 +5,8 @@
 //! Invariants
 //! - The largest timestamp is confirmed before a search, a deletion, an upload or an append relies on it. The manifest
 //!   confirms it if it lists the same value as the index. Otherwise the batches do.
-//! - A search starts at an entry from before startup only if the next entry and a batch agree with it.
+//! - A search starts at an entry from before startup only if it is the confirmed largest timestamp, or if the next
+//!   entry and a batch agree with it.
 
 use super::Segment;
 use super::indexes::{Confidence, TimestampOffset};
@@ -230,7 +231,7 @@ impl Segment {
     /// Returns where to start looking for records at or after `timestamp`.
     pub(crate) fn position_for_timestamp(&self, timestamp: i64, starting_offset: i64) -> Result<u64, StorageError> {
         let mut entry = self.time_entry_up_to(timestamp)?;
-        if let Some(last) = entry.filter(|_| !lock(&self.indexes).are_times_verified) {
+        if let Some(last) = entry.filter(|entry| !self.is_verified(*entry)) {
             // A corrupt offset may name a later batch with the same timestamp. The lower offset of two entries is safe
             // if either of them is intact.
             let previous = self.time_entry_up_to(last.timestamp.saturating_sub(1))?;
@@ -238,6 +239,12 @@ impl Segment {
         }
         let offset = entry.map_or(self.base_offset, |entry| entry.offset);
         self.position_near(offset.max(starting_offset)).map_err(|e| self.error(e))
+    }
+
+    /// Whether an entry of the time index is known to name the first batch with its timestamp.
+    fn is_verified(&self, entry: TimestampOffset) -> bool {
+        let indexes = lock(&self.indexes);
+        indexes.are_times_verified || (indexes.confidence == Confidence::Exact && indexes.max_timestamp == Some(entry))
     }
 
     /// Whether the batch at the offset of `entry` has its timestamp. Unlike [`Segment::batch_of`], this reads only a

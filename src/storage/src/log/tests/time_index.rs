@@ -199,3 +199,13 @@ fn the_manifest_confirms_the_largest_timestamps_without_the_batches() {
     assert!(bytes_read(&unlisted) > 2 * scan_bytes);
     assert!(bytes_read(&unlisted) < scan_bytes / 4, "the shutdown has listed what the search confirmed");
 }
+
+#[test]
+fn a_search_for_the_confirmed_largest_timestamp_skips_the_batches_of_the_previous_one() {
+    let times: [i64; 1_000] = std::array::from_fn(|offset| if offset < 998 { 1 } else { 2 });
+    let stopped = Stopped::with(&[times], 5_000);
+    let log = stopped.open().snapshot();
+    let before = stopped.disk.bytes_read();
+    assert_eq!(log.offset_for_timestamp(TIME + 2).unwrap().map(|it| it.offset), Some(998));
+    assert!(stopped.disk.bytes_read() - before < 2 << 20, "the segment has 5 MB");
+}
