@@ -131,6 +131,9 @@ def test_a_static_quorum_replaces_a_node_becomes_dynamic_and_is_recovered(home: 
     a, b, c, _ = machines(home)
     for machine in (a, b, c):
         machine.set_up(BLOCKS["node"].replace(BOOTSTRAP_LIST, FIXED_LIST).replace(' -I "$CONTROLLERS"', ""), ADD_SCRAM)
+    # A new static quorum waits for its third voter.
+    with Running(a, b, c):
+        pass
     with Running(a, b):
         with Running(c):
             a.run(write("a:9092", "orders", "first"))

@@ -40,6 +40,8 @@ use std::sync::Arc;
 const DIRECTORY: Uuid = Uuid::from_u128(0xd1);
 /// Formatting writes this file last. Without it, the directory is formatted again.
 const FORMATTED: &str = "meta.properties";
+/// Longer than a bootstrap waits for a silent voter.
+const LONG_WAIT_MS: u64 = 35_000;
 
 pub(super) fn now(ms: u64) -> Now {
     Now { mono_ms: ms, wall_ms: 1_700_000_000_000 + ms as i64, ahead_ms: 0 }
@@ -633,6 +635,10 @@ impl Quorum {
         responses
     }
 
+    fn run(&mut self, ms: u64) {
+        (0..ms / 10).for_each(|_| drop(self.step()));
+    }
+
     fn leader(&self) -> Option<usize> {
         self.cores.iter().position(|c| c.as_ref().is_some_and(ControllerCore::is_active))
     }
@@ -990,6 +996,7 @@ fn voter_with_a_diverged_history_neither_follows_nor_is_elected() {
         let mut quorum = Quorum::new();
         // The third voter has never run.
         let absent = quorum.cores[2].take();
+        quorum.run(LONG_WAIT_MS);
         quorum.elect();
         (0..20).for_each(|id| quorum.register(100 + id));
         (0..50).for_each(|_| drop(quorum.step()));
@@ -999,6 +1006,7 @@ fn voter_with_a_diverged_history_neither_follows_nor_is_elected() {
         quorum.cores[2] = absent;
         quorum.start(2);
         quorum.queue.clear();
+        quorum.run(LONG_WAIT_MS);
         quorum.elect();
         // The new history is shorter than the first voter's in one case, and longer in the other.
         (0..registered).for_each(|id| quorum.register(200 + id));

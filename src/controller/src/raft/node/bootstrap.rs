@@ -5,6 +5,9 @@
 //! member, and the candidate then joins (`joining`). Both take one round trip, so a new cluster is not delayed. A voter
 //! that accepts connections but does not respond is given [`BOOTSTRAP_TIMEOUT_MS`].
 //!
+//! In a static quorum, a voter that refuses connections is given that time too. A replaced disk that `CLUSTER_ID` or a
+//! plain `ottla format` has prepared looks like one of a new cluster, and the voter with the metadata may be starting.
+//!
 //! A node may have evidence that its cluster is not new: it has partitions, its metadata was removed, or it was
 //! formatted to join a quorum (`raft/format.rs`). Such a node neither campaigns nor votes until every other voter has
 //! reported that it is empty too, without a time limit. A voter with metadata never reports that, so the controllers
@@ -23,8 +26,7 @@ use raft::StateRole;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// How long a bootstrap waits for a voter that accepts connections but is silent. It may be loading its metadata, or be
-/// a proxy with nothing behind it.
+/// How long a bootstrap waits for a silent voter. It may be loading its metadata, or be a proxy with nothing behind it.
 const BOOTSTRAP_TIMEOUT_MS: u64 = 30_000;
 /// How long the finding that a voter is empty or absent stays valid: it may start with its metadata at any moment.
 const FRESH_MS: u64 = 400;
@@ -83,7 +85,7 @@ impl RaftNode {
 
     /// Notes that a node refuses connections. Call [`RaftNode::tick`] next.
     pub fn absent(&mut self, node_id: i32, now: Now) {
-        if self.bootstrap.existing_cluster.is_none() {
+        if self.bootstrap.existing_cluster.is_none() && self.control.kraft_version >= 1 {
             self.clear(node_id, now);
         }
     }

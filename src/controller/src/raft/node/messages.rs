@@ -210,6 +210,12 @@ impl RaftNode {
         };
         let PeerMessage { index, log_term, commit, commit_term, reject_hint, .. } = *message;
         match message.kind {
+            // A leader of a recovered quorum has no entries from before the recovery. This one was elected without it.
+            MessageKind::Append
+                if message.term >= self.term() && log_term > 0 && index < log.store().marker().recovered_index =>
+            {
+                Some(log.store().marker().recovered_index)
+            }
             // A current leader has every committed entry. A deposed one may not.
             MessageKind::Append if message.term >= self.term() => {
                 let is_entry_other = |entry: &&Entry| {

@@ -14,10 +14,6 @@ impl Quorum {
         self.cores[index].as_mut().unwrap()
     }
 
-    fn run(&mut self, ms: u64) {
-        (0..ms / 10).for_each(|_| drop(self.step()));
-    }
-
     /// Runs while the messages that `is_lost` picks do not arrive.
     fn run_losing(&mut self, ms: u64, is_lost: impl Fn(&PeerMessage) -> bool) {
         for _ in 0..ms / 10 {
@@ -193,12 +189,18 @@ fn empty_voter_joins_when_a_member_addresses_its_former_directory() {
 }
 
 #[test]
-fn a_new_quorum_waits_for_a_silent_voter_but_not_for_an_absent_one() {
+fn a_new_quorum_waits_for_a_silent_voter_and_if_it_is_static_for_an_absent_one() {
     for third in 0..3 {
+        let mut quorum = Quorum::dynamic();
+        quorum.cores[third] = None;
+        quorum.run(1_000);
+        assert!(quorum.leader().is_some(), "without {third}");
+
         let mut quorum = Quorum::new();
         quorum.cores[third] = None;
-        quorum.run(250);
-        assert!(quorum.leader().is_some(), "without {third}");
+        quorum.run(29_900);
+        assert_eq!(quorum.leader(), None, "without {third}");
+        quorum.elect();
     }
     let mut quorum = Quorum::new();
     let is_of_third = |message: &PeerMessage| message.from == 3 || message.to == 3;
@@ -341,13 +343,12 @@ impl Quorum {
 }
 
 const START_ORDERS: [[usize; 3]; 6] = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]];
-/// Longer than a bootstrap waits for a silent voter.
-const LONG_WAIT_MS: u64 = 35_000;
 
 #[test]
 fn controllers_that_rejoin_form_no_empty_cluster_in_any_order() {
     use Rejoin::*;
-    let preparations = [[NewDisk; 2], [KeptDisk; 2], [OnlyRemoved; 2], [NewDisk, Unmarked], [Unmarked, NewDisk]];
+    let preparations =
+        [[NewDisk; 2], [KeptDisk; 2], [OnlyRemoved; 2], [NewDisk, Unmarked], [Unmarked, NewDisk], [Unmarked; 2]];
     for is_dynamic in [false, true] {
         let (mut quorum, survivor) = with_survivor(is_dynamic);
         recover(&quorum.disks[survivor], survivor, is_dynamic, 0).unwrap();
@@ -384,6 +385,29 @@ fn controllers_that_rejoin_wait_for_a_silent_survivor_and_across_a_power_failure
 }
 
 #[test]
+fn a_survivor_that_starts_too_late_for_unmarked_disks_reports_the_new_quorum_and_keeps_its_metadata() {
+    let (mut quorum, survivor) = with_survivor(false);
+    recover(&quorum.disks[survivor], survivor, false, 0).unwrap();
+    lose_others(&mut quorum, survivor);
+    (1..3).for_each(|next| quorum.start(((survivor + next) % 3) as i32 + 1));
+    quorum.run(LONG_WAIT_MS);
+    quorum.elect();
+    quorum.start(survivor as i32 + 1);
+    // The survivor deposes the new leader, and would usually win the next election.
+    let is_its_campaign = |it: &PeerMessage| it.from == survivor as i32 + 1 && it.kind == MessageKind::RequestPreVote;
+    quorum.run_losing(10_000, is_its_campaign);
+    assert!(quorum.leader().is_some_and(|leader| leader != survivor));
+    assert!(!quorum.core(survivor).node().diverged_peers().is_empty());
+    assert!(quorum.knows(survivor, 101));
+
+    // The manual's remedy: empty the others again, without a second recovery.
+    quorum.cores.fill_with(|| None);
+    quorum.queue.clear();
+    lose_others(&mut quorum, survivor);
+    assert_quorum_resumes(&mut quorum, survivor);
+}
+
+#[test]
 fn a_new_static_quorum_needs_a_majority_or_all_voters_if_they_were_formatted_to_join() {
     for order in START_ORDERS {
         for (rejoin, needed) in [(Rejoin::Unmarked, 2), (Rejoin::NewDisk, 3)] {
@@ -393,6 +417,9 @@ fn a_new_static_quorum_needs_a_majority_or_all_voters_if_they_were_formatted_to_
                 quorum.run(2_000);
                 assert_eq!(quorum.leader(), None, "{order:?} {rejoin:?}");
                 quorum.start(*index as i32 + 1);
+            }
+            if needed == 2 {
+                quorum.run(LONG_WAIT_MS);
             }
             quorum.elect();
         }
