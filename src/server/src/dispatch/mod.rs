@@ -93,10 +93,18 @@ impl Api {
         if let Some(timeout_ms) = self.forwarding_timeout_ms(&context, &body) {
             return Box::pin(self.forward(context, body, timeout_ms));
         }
-        let own = context.connection.is_controller.then(|| Exchange::of(&context.header, &body)).flatten();
+        // A new coordinator asks the old one on a broker listener whether its lease is suspended.
+        let is_controller = context.connection.is_controller;
+        let may_have_tag = is_controller || self.key == API_VERSIONS_KEY;
+        let own = may_have_tag.then(|| Exchange::of(&context.header, &body)).flatten();
         let Some(own) = own.map(Arc::new) else { return self.start_here(context, body) };
         // Quotas do not apply between nodes.
-        context.spent.as_deref().filter(|_| context.connection.may_act_as_node()).into_iter().for_each(Spent::exempt);
+        context
+            .spent
+            .as_deref()
+            .filter(|_| is_controller && context.connection.may_act_as_node())
+            .into_iter()
+            .for_each(Spent::exempt);
         context.own = Some(Arc::clone(&own));
         let header = context.header.clone();
         let response = self.start_here(context, body);
