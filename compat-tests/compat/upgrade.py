@@ -16,7 +16,7 @@ from pathlib import Path
 from . import cache, cluster, mixed, nodes, oracles, summary, tools, workspace
 
 # The commit of the last release, which scripts/keep-format sets.
-BASELINE = "e119305c"
+BASELINE = "e87d974c"
 # A metadata.version that it supports.
 BASELINE_LEVEL = "4.4-IV2"
 

@@ -7,13 +7,14 @@
 //! over Kafka's metadata logs. Version 4 adds those of [`corrupt`] and [`controls`], and a cluster after `ottla
 //! recover-quorum`. Version 5 adds an accepted loss, the seed of [`copied`], and the checksums and entries of
 //! [`recovery`]. Version 6 adds the entries of [`histories`], the directory of [`settings`], and a seed that detects
-//! its own truncation. [`lookups`] has archives of its own.
+//! its own truncation. Version 8 adds the directory of [`deleted`]. [`lookups`] has archives of its own.
 //! [`peer`], [`brokers`] and [`replicas`] hold the bytes between nodes, and [`notes`] those of short-lived files.
 
 mod brokers;
 mod controls;
 mod copied;
 mod corrupt;
+mod deleted;
 mod histories;
 mod lookups;
 mod notes;
@@ -386,6 +387,10 @@ fn has_format_6(archive: &Path) -> bool {
     has_format_5(archive) && !archive.ends_with(LAST_OF_FORMAT_5)
 }
 
+fn has_format_8(archive: &Path) -> bool {
+    has_format_6(archive) && !archive.ends_with("format-6.tar.gz") && !archive.ends_with("format-7.tar.gz")
+}
+
 fn unpack_all(is_wanted: fn(&Path) -> bool) -> Vec<tempfile::TempDir> {
     let dirs: Vec<_> = archives().iter().filter(|archive| is_wanted(archive)).map(|it| unpack(it)).collect();
     assert!(!dirs.is_empty());
@@ -615,6 +620,9 @@ fn keep_a_format() {
         }
         if has_format_6(Path::new(&archive)) {
             keep_format_6(&binary, dir.path(), end, signal);
+        }
+        if has_format_8(Path::new(&archive)) {
+            deleted::fill(&binary, &dir.path().join(format!("deleted-{end}"))).end(signal);
         }
     }
     if archive.ends_with(LAST_WITH_TIERED_TOPICS) {

@@ -62,12 +62,8 @@ def test_a_cluster_rolls_from_the_last_release(stage):
         stage.wait_until_in_sync(TOPIC)
         load.continues()
 
-    *upgraded, last = cluster.nodes
-    for node in upgraded:
+    delete_and_undelete()
+    for node in cluster.nodes:
         restart(node, None)
-    # The last release must be neither the active controller nor a coordinator, because it keeps nothing.
-    restart(last, last.binary)
-    delete_and_undelete()
-    restart(last, None)
-    delete_and_undelete()
+        delete_and_undelete()
     load.verify()
