@@ -138,7 +138,7 @@ def test_variables_that_are_not_applied_prevent_startup(case: Case) -> None:
     for variables, text in (
         ([*KRAFT, *USERS], "KAFKA_CLIENT_USERS is Bitnami's"),
         ([*ZOOKEEPER, "KAFKA_TLS_CLIENT_AUTH=required"], "KAFKA_TLS_CLIENT_AUTH is Bitnami's"),
-        ([*KRAFT, "KAFKA_CFG_LISTENERS=SSL://:9092"], "KAFKA_CFG_LISTENERS is Bitnami's"),
+        ([*KRAFT, "KAFKA_CFG_LISTENERS=SSL://:9092"], "KAFKA_LISTENERS would override it"),
         ([*KRAFT, "KAFKA_CFG_LOG_RETENTION_MS=-1"], "Data could be lost"),
         ([*KRAFT, "ALLOW_PLAINTEXT_LISTENER=no"], "The listener PLAINTEXT is PLAINTEXT"),
         ([*KRAFT, "RP_BOOTSTRAP_USER=admin:secret"], "RP_BOOTSTRAP_USER asks for"),
