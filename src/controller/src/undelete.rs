@@ -239,7 +239,9 @@ impl<'a> Plan<'a> {
         let leader = best(old, replicas.iter().copied().filter(|id| !has_intact || members.contains(id)), &reports);
         let log = leader.and_then(|id| reports.get(&id).copied());
 
-        let committed = members.iter().filter_map(|id| reports.get(id)).map(|report| report.high_watermark).max();
+        // Another replica's high watermark may be from before an unclean election, so it counts only in doubt.
+        let witnesses = reports.iter().filter(|(id, _)| !has_intact || members.contains(id));
+        let committed = witnesses.map(|(_, report)| report.high_watermark).max();
         let is_covered = |log: &KeptLogReport| {
             // A leader repairs its lost offsets from a follower.
             let is_repairable = reports.values().any(|it| it.lost == 0 && Some(it.end.offset) >= committed);

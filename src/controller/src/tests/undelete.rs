@@ -87,6 +87,7 @@ fn the_best_log_leads_alone_if_it_is_known_to_be_complete() {
         (vec![(1, log(false, 6, 0)), (3, log(true, 5, 5))], down(&[2])),
         (vec![(1, log(false, 6, 0)), (2, log(false, 8, 0))], Ok(2)),
         (vec![(1, log(false, 6, 9)), (2, log(false, 8, 0))], down(&[])),
+        (vec![(1, log(false, 0, 0)), (2, log(false, 0, 0)), (3, log(false, 6, 9))], down(&[])),
         (vec![(1, corrupt.clone()), (2, corrupt)], Err(vec![missing(&[], 2)])),
     ] {
         let (mut fixture, id) = deleted();

@@ -20,7 +20,8 @@ impl<P, F: FetchWait> Partition<P, F> {
         token: impl Fn() -> P,
         now: Now,
     ) -> (Vec<(P, AppendResult)>, Result<(), LogError>) {
-        self.log.set_inherited_end(inheritance.end.offset);
+        // After an unclean election, new records can have the offsets of inherited ones.
+        self.log.set_inherited_end(self.log.inherited_end(inheritance.end));
         if let Some((end_offset, leader_epoch)) = inheritance.deleted_prefix {
             self.repeat_deletion(DeletedPrefix { end_offset, leader_epoch });
         }

@@ -5,6 +5,7 @@ use super::error::{LogError, StorageError};
 use super::files::PARTITION_METADATA;
 use ottla_base::ids::{Uuid, uuid_from_text, uuid_to_text};
 use ottla_disk::Storage;
+use ottla_metadata::notes::inheritance::InheritedEnd;
 use std::io;
 use std::path::Path;
 
@@ -18,6 +19,13 @@ impl Log {
     /// Notes that the records below `offset` were written under another topic id, before the topic was undeleted.
     pub fn set_inherited_end(&mut self, offset: i64) {
         self.producers.inherited_end = offset;
+    }
+
+    /// Returns the offset from which this log has other records than the one that ended at `inherited`.
+    pub fn inherited_end(&self, inherited: InheritedEnd) -> i64 {
+        let is_later = |epoch: i32| inherited.leader_epoch.is_some_and(|last| epoch > last);
+        let diverging = self.epochs.entries().iter().find(|entry| is_later(entry.epoch));
+        diverging.map_or(inherited.offset, |entry| entry.start_offset.min(inherited.offset))
     }
 
     pub(super) fn load_topic_id(&mut self, wanted: Option<Uuid>, has_file: bool) -> Result<(), LogError> {

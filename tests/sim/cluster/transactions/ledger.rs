@@ -132,10 +132,11 @@ impl Attempt {
 impl World {
     /// Adds a partition's newly committed batches to the ledger.
     pub(crate) fn keep_ledger(&mut self, key: Key) -> Run {
-        // The ledger cannot follow lost records, but the schedule has checks of its own.
-        let Some(committed) = self.truth.known(key).filter(|_| !self.undelete.step.holds_writes()) else {
+        let Some(committed) = self.truth.known(key) else { return Ok(()) };
+        // The ledger cannot follow lost records, but the schedule of a stale replica has checks of its own.
+        if committed.has_lost && self.undelete.step.holds_writes() {
             return Ok(());
-        };
+        }
         ensure!(!committed.has_lost, "{} has lost records", committed.topic);
         let Some(topic) = TOPICS.iter().find(|topic| topic.name == committed.topic) else { return Ok(()) };
         let ledger = &mut self.txn.ledger;

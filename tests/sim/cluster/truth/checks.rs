@@ -69,7 +69,9 @@ impl World {
         if mark <= replica.compared {
             return Ok(());
         }
-        let batches = match (is_harmed, view.is_leader) {
+        // A power cut before a kept log is sealed can leave a follower with lost offsets.
+        let awaits_repair = *load == Load::Undelete && !view.is_leader && !replica.partition.log().lost().is_empty();
+        let batches = match (is_harmed || awaits_repair, view.is_leader) {
             (false, _) => read_batches(&view.log, replica.compared.max(start), mark, 1 << 20)?,
             (true, true) => committed.newly_committed_batches(disks.iter().map(|(_, disk)| disk), &view.log, mark)?,
             (true, false) => Vec::new(),

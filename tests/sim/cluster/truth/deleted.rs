@@ -114,7 +114,9 @@ impl World {
                 let epoch = log.epochs().epoch_for_offset(offset).filter(|_| offset < log.log_end_offset());
                 epoch.is_some_and(|epoch| epoch < restore.first_epoch)
             };
-            let is_longer = is_old(restore.end_offset);
+            // An offset that compaction has removed may count as one of the epoch before it.
+            let is_longer = is_old(restore.end_offset) && !self.is_compacted(&replica.name.0)
+                || log.log_end_offset() > restore.end_offset && is_old(log.log_end_offset() - 1);
             let open = log.producers().filter_map(|it| it.current_txn_first_offset).find(|first| is_old(*first));
             self.undelete.has_revived |= is_longer || open.is_some();
             ensure!(!is_longer, "{id} leads {} with records that {restore:?} has given up", replica.name.0);

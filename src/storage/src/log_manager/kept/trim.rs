@@ -28,9 +28,7 @@ impl KeptLog {
         let storage = &**opening.storage;
         let closed = self.closed(storage)?;
         let mut log = self.open(opening, closed)?;
-        let is_later = |epoch: i32| inherited.leader_epoch.is_some_and(|last| epoch > last);
-        let diverging = log.epochs().entries().iter().find(|entry| is_later(entry.epoch));
-        let end = diverging.map_or(inherited.offset, |entry| entry.start_offset.min(inherited.offset));
+        let end = log.inherited_end(inherited);
         let is_longer = end < log.log_end_offset();
         // An empty log at this offset could win a comparison with a shorter one that has records.
         let would_be_empty = end <= log.local_start_offset();
