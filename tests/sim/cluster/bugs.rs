@@ -207,7 +207,7 @@ impl Bug {
         (Bug::InitAmidPrepare, 1),
         (Bug::CommitLostInFailover, 5),
         (Bug::RepeatedCommitFenced, 7),
-        (Bug::EpochOverflows, 0),
+        (Bug::EpochOverflows, 162),
         (Bug::DecisionUnreplicated, 0),
         (Bug::MarkerUnreplicated, 0),
         (Bug::MarkerGivenUp, 0),
@@ -217,7 +217,7 @@ impl Bug {
         (Bug::UnstableRecordsRead, 0),
         (Bug::AbortLostAtRoll, 1),
         (Bug::OpenTransactionCleaned, 7),
-        (Bug::LossTakenForCompaction, 47),
+        (Bug::LossTakenForCompaction, 58),
     ];
 
     /// The bugs of the corruption workload, each with a seed that finds it.
@@ -256,9 +256,9 @@ impl Bug {
         (Bug::ShortKeptLogTrusted, 15),
         (Bug::InheritedTransactionsCommitted, 7),
         (Bug::KeptLogIgnored, 0),
-        (Bug::NamesakeAdopted, 8),
-        (Bug::ErasedLogKept, 0),
-        (Bug::KeptOffsetsDropped, 2),
+        (Bug::NamesakeAdopted, 2),
+        (Bug::ErasedLogKept, 2),
+        (Bug::KeptOffsetsDropped, 8),
         (Bug::PartialUndeleteUnasked, 11),
         (Bug::GivenUpLogAdopted, 4),
     ];

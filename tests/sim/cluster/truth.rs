@@ -57,6 +57,8 @@ pub(super) struct Committed {
     pub registration: Arc<PartitionRegistration>,
     /// Leaders by leader epoch.
     elected: BTreeMap<i32, i32>,
+    /// The leader epoch with which the topic was created or restored.
+    first_epoch: i32,
     /// When the present epoch began.
     since: u64,
     /// The number of unclean elections so far, which identifies the current history.
@@ -191,6 +193,7 @@ impl Committed {
         Committed {
             topic,
             elected: BTreeMap::from([(registration.leader_epoch, registration.leader)]),
+            first_epoch: registration.leader_epoch,
             complete: eligible(&registration),
             responsible: eligible(&registration),
             orphaned_by: BTreeSet::new(),
@@ -372,8 +375,15 @@ impl Committed {
             if let Some(last) = self.sequences.insert(name, batch.last_seq) {
                 // There may be a gap: a log whose start has moved on forgets producers, and accepts any first sequence
                 // from them.
+                // A restored log accepts any first sequence too, because clients reset theirs for a new topic id. A delayed
+                // batch can then follow a later one, but must not be a duplicate.
+                let is_first = || {
+                    let is_own = |it: &&Arc<Batch>| (it.producer_id, it.producer_epoch) == name;
+                    self.batches.values().rfind(is_own).is_some_and(|it| it.epoch < self.first_epoch)
+                };
+                let is_new = || self.batches.values().all(|it| it.key != batch.key);
                 ensure!(
-                    batch.first_seq > last,
+                    batch.first_seq > last || is_first() && is_new(),
                     "{name:?} has sequence {} at {} of {} after {last}",
                     batch.first_seq,
                     batch.base,

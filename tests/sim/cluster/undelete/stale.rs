@@ -6,7 +6,7 @@
 
 use super::super::Run;
 use super::super::network::Key;
-use super::super::world::{Task, World};
+use super::super::world::{CLIENTS, Task, World};
 
 /// The schedule is abandoned after this time, for example if a crash has made the stale replica the leader.
 const SCHEDULE_MS_MAX: u64 = 25_000;
@@ -75,7 +75,7 @@ impl World {
     }
 
     fn isolate(&mut self, id: i32) {
-        for other in self.ids() {
+        for other in self.ids().chain([CLIENTS]) {
             self.cuts.extend([(id, other), (other, id)]);
         }
     }
@@ -123,9 +123,13 @@ impl World {
         let keeps =
             |id: &i32| self.machines[*id as usize - 1].process.as_ref().is_none_or(|it| it.kept.contains_key(&key));
         let is_reachable = |id: &i32| *id != stale && !self.cuts.contains(&(*id, stale));
+        let is_awaited =
+            |id: &i32| self.cuts.contains(&(*id, stale)) && image.broker(*id).is_some_and(|it| it.is_active());
         match partitions[0].replicas.iter().copied().filter(is_reachable).find(keeps) {
-            Some(other) if self.machine(other).process.is_some() => self.due(other, 0, 10, Task::Yield),
+            Some(other) if self.machines[other as usize - 1].process.is_some() => self.due(other, 0, 10, Task::Yield),
             Some(_) => {}
+            // The controller does not give up the log of a running broker.
+            None if partitions[0].complete.iter().any(is_awaited) => {}
             None => self.undelete(&deletion, true),
         }
         None
