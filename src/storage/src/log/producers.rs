@@ -24,6 +24,7 @@ use ottla_record::batch::{BatchHeader, NO_PRODUCER_EPOCH, NO_SEQUENCE, decrement
 use smallvec::SmallVec;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::Arc;
 
 /// The number of recent batches per producer that are kept to detect duplicates.
 pub(crate) const NUM_BATCHES_TO_RETAIN: usize = 5;
@@ -74,6 +75,11 @@ pub struct ProducerStateEntry {
     /// The first offset of the producer's open transaction.
     pub current_txn_first_offset: Option<i64>,
     batches: Window,
+    /// Whether the last batch came from another leader, or from the log at startup.
+    is_replicated: bool,
+    /// The last batches before this broker began to take the producer's writes. A client limits the requests on each
+    /// connection, so it can send five new batches here while these still wait for a response from the old leader.
+    taken_over: Option<Arc<Window>>,
     /// When this broker last appended a batch of this producer. Expiry cannot rely on record timestamps alone, because
     /// a producer may write records that are years old.
     written_ms: i64,
@@ -90,6 +96,8 @@ impl ProducerStateEntry {
             last_timestamp: -1,
             current_txn_first_offset: None,
             batches: Window::EMPTY,
+            is_replicated: false,
+            taken_over: None,
             written_ms: UNDATED,
             unread_below: 0,
         }
@@ -125,13 +133,18 @@ impl ProducerStateEntry {
     fn set_epoch(&mut self, epoch: i16) {
         if self.producer_epoch != epoch {
             self.batches = Window::EMPTY;
+            self.taken_over = None;
             self.unread_below = 0;
             self.producer_epoch = epoch;
         }
     }
 
-    fn add_batch(&mut self, epoch: i16, batch: BatchMetadata) {
+    fn add_batch(&mut self, epoch: i16, batch: BatchMetadata, origin: AppendOrigin) {
         self.set_epoch(epoch);
+        if self.is_replicated && origin == AppendOrigin::Client {
+            self.taken_over = Some(Arc::new(self.batches));
+        }
+        self.is_replicated = origin == AppendOrigin::Replication;
         self.batches.push(batch);
         self.last_timestamp = batch.timestamp;
     }
@@ -149,7 +162,10 @@ impl ProducerStateEntry {
         // Only its timestamp distinguishes the retry of an inherited batch from a new one that reuses its sequences.
         let may_be_retried = |b: &&BatchMetadata| b.last_offset >= inherited_end || b.timestamp == header.max_timestamp;
         let has_sequences = |b: &&BatchMetadata| b.last_seq == last_seq && b.first_seq() == header.base_sequence;
-        self.batches.iter().find(|b| has_sequences(b) && may_be_retried(b)).copied()
+        // Sequences advance no faster than offsets, so they have not wrapped around since such a batch.
+        let is_recent = |b: &&BatchMetadata| self.last_data_offset() - b.last_offset < i64::from(i32::MAX / 2);
+        let earlier = self.taken_over.iter().flat_map(|it| it.iter()).filter(|b| has_sequences(b) && is_recent(b));
+        self.batches.iter().filter(has_sequences).chain(earlier).find(may_be_retried).copied()
     }
 }
 
@@ -399,6 +415,7 @@ impl ProducerStateManager {
                     offset_delta: header.last_offset_delta,
                     timestamp: header.max_timestamp,
                 },
+                check.origin,
             );
             match (entry.current_txn_first_offset, header.is_transactional()) {
                 (Some(_), false) => {
@@ -426,7 +443,7 @@ impl ProducerStateManager {
         wall_ms: i64,
     ) -> SmallVec<(CompletedTxn, i64), 1> {
         for entry in &pending.producers {
-            let entry = ProducerStateEntry { written_ms: wall_ms, ..*entry };
+            let entry = ProducerStateEntry { written_ms: wall_ms, ..entry.clone() };
             match self.producers.get_mut(&entry.producer_id) {
                 Some(known) => **known = entry,
                 None => drop(self.producers.insert(entry.producer_id, Box::new(entry))),

@@ -86,6 +86,25 @@ fn a_full_segment_rolls_and_every_offset_stays_readable() {
 }
 
 #[test]
+fn a_new_leader_recognises_the_old_leaders_batches_after_five_further_ones() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [mut old, mut new] = dirs.each_ref().map(|dir| open(dir, LogConfig::default(), OpenParams::default()));
+    (0..6).for_each(|sequence| _ = append(&mut old, producer_batch(7, 0, sequence, 1)));
+    let bytes = old.snapshot().read(0, 1 << 20, 6, true).unwrap().read_all().unwrap();
+    new.append_as_follower(&bytes, EPOCH, now(1)).unwrap();
+    (6..20).for_each(|sequence| _ = append(&mut new, producer_batch(7, 0, sequence, 1)));
+    let mut retry = |epoch, sequence| {
+        let info = new.append_as_leader(&[producer_batch(7, epoch, sequence, 1)], AppendOrigin::Client, EPOCH, now(1));
+        info.ok().map(|it| (it.duplicate, it.first_offset))
+    };
+    for sequence in 0..20 {
+        let is_remembered = (1..6).contains(&sequence) || sequence >= 15;
+        assert_eq!(retry(0, sequence), is_remembered.then_some((true, sequence.into())), "{sequence}");
+    }
+    assert_eq!([retry(1, 0), retry(1, 1)], [Some((false, 20)), Some((false, 21))], "a new epoch starts afresh");
+}
+
+#[test]
 fn a_duplicate_returns_the_original_offset_and_a_sequence_gap_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(&dir, LogConfig::default(), OpenParams::default());
