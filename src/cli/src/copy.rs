@@ -4,7 +4,7 @@ use crate::connection::Connection;
 use crate::help;
 use clap::error::ErrorKind;
 use clap::{ArgGroup, Args, value_parser};
-use ottla_commands::copy::{self, Grace, Missing, Options, Repartition, Since, Slice, TopicPattern};
+use ottla_commands::copy::{self, Grace, GroupPattern, Missing, Options, Repartition, Since, Slice, TopicPattern};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -72,16 +72,18 @@ pub(crate) struct CopyArguments {
     #[arg(help_heading = "Selection")]
     partition: Vec<i32>,
 
-    /// Copy this group's committed offsets.
+    /// Give a seeded broker these groups' offsets.
     ///
-    /// Can be repeated.
+    /// GROUP is a name, or a pattern as for --topic. Can be repeated. ottla restore sets the offsets of all groups
+    /// without this option, unless the copy is masked.
     #[arg(long, value_name = "GROUP", help_heading = "Selection")]
-    group: Vec<String>,
+    group: Vec<GroupPattern>,
 
     /// Accept a copy without these parts.
     ///
-    /// WHAT is topics, keys, open-transactions, deleted-records, schemas or groups. By default, the command fails if it
-    /// cannot copy everything, and names the value to use. Separate the values with commas, or repeat the option.
+    /// WHAT is topics, settings, keys, open-transactions, deleted-records, schemas, schemas:TOPIC, schemas:TOPIC:ID,
+    /// registry-settings or groups. By default, the command fails if it cannot copy everything, and names the values to
+    /// use. Separate them with commas, or repeat the option.
     #[arg(long, value_name = "WHAT", value_delimiter = ',', help_heading = "Selection")]
     allow_missing: Vec<Missing>,
 

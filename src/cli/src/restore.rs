@@ -11,7 +11,7 @@ use std::process::ExitCode;
 const AFTER_HELP: &str = "\
 Example:
   ottla copy --bootstrap-server kafka:9092 --topic orders --to backup
-  ottla restore backup --bootstrap-server kafka:9092 --as orders-restored
+  ottla restore backup --bootstrap-server kafka:9092 --as orders-restored --no-groups
 
 Exit codes:
   0  The topics are restored
@@ -28,9 +28,9 @@ pub(crate) struct RestoreArguments {
     #[command(flatten)]
     connection: Connection,
 
-    /// Check the schema ids in this registry.
+    /// Import the schemas into this registry.
     ///
-    /// Each id in the records must name the same schema as in the copy. Nothing is registered.
+    /// The missing ones get their original ids. Each id in the records must name the same schema as in the copy.
     #[arg(long, value_name = "URL", help_heading = help::CONNECTION)]
     schema_registry: Option<String>,
 
@@ -51,10 +51,16 @@ pub(crate) struct RestoreArguments {
     #[arg(long, help_heading = "Selection")]
     no_groups: bool,
 
+    /// Do not import schemas.
+    ///
+    /// The ids in the records are still checked.
+    #[arg(long, help_heading = "Selection")]
+    no_schemas: bool,
+
     /// Accept a copy that is rejected by default.
     ///
-    /// WHAT is expiry, masked or unchecked-schemas. With expiry, retention may delete restored records at once. Separate
-    /// the values with commas, or repeat the option.
+    /// WHAT is expiry, masked, missing-settings, missing-share-groups or unchecked-schemas. With expiry, retention may
+    /// delete restored records at once. Separate the values with commas, or repeat the option.
     #[arg(long, value_name = "WHAT", value_delimiter = ',', help_heading = "Selection")]
     allow: Vec<Allow>,
 
@@ -72,7 +78,7 @@ pub(crate) struct RestoreArguments {
 
     /// Leave out a setting of the copy.
     ///
-    /// Use it for one that the cluster does not know. Can be repeated.
+    /// Use it for one that the cluster does not know, or to keep the value of an existing topic. Can be repeated.
     #[arg(long, value_name = "KEY", help_heading = "Output")]
     delete_config: Vec<String>,
 
@@ -96,6 +102,7 @@ pub(crate) fn run(given: RestoreArguments) -> ExitCode {
         deleted_config: given.delete_config,
         replication_factor: given.replication_factor,
         restores_groups: !given.no_groups,
+        imports_schemas: !given.no_schemas,
         allow: given.allow,
     })
 }

@@ -15,6 +15,7 @@ use crate::request::{NORMALIZE_FIELD, Request, Route, Version};
 use crate::settings::IMPORT;
 use crate::state::State;
 use crate::{compatibility, conflicts, retired, search, version_property};
+use ottla_base::ids::Uuid;
 use ottla_config::strict::Strictness;
 use ottla_schema::protobuf::confluent::Normalization;
 use ottla_schema::{TEXT_BYTES_MAX, Work};
@@ -468,7 +469,13 @@ pub(crate) fn register(state: &State, request: &Request, subject: &str) -> Resul
         (false, Some(id)) => {
             return rejected(format!("Subject {subject} is not in import mode, so the id {id} cannot be chosen"));
         }
-        (true, Some(_)) => submitted.content.canonicalize_contract()?,
+        (true, Some(_)) => {
+            submitted.content.canonicalize_contract()?;
+            // Records may name the schema by the GUID that its last registry had computed.
+            let guid = other_guid(&request.body()?, &submitted.content);
+            submitted.content.stored_guid =
+                guid.filter(|guid| state.of_guid(*guid).all(|(_, it)| *it.content == submitted.content));
+        }
         (false, None) => {
             submitted.check_text(state, subject)?;
             own.check_rules()?;
@@ -511,8 +518,7 @@ pub(crate) fn seed(state: &State, request: &Request, subject: &str) -> Result<De
     let mut submitted = SchemaRequest { normalization, ..sent }.parse(state)?;
     submitted.content.canonicalize_contract()?;
     check_size(&submitted.content)?;
-    let guid = body.get("guid").and_then(|guid| guid.as_str()?.parse().ok());
-    submitted.content.stored_guid = guid.filter(|guid| *guid != submitted.content.guid());
+    submitted.content.stored_guid = other_guid(&body, &submitted.content);
     let id = assign_id(state, &submitted)?;
     let version = match state.versions(subject, true).rfind(|(_, stored)| stored.id == id) {
         Some((version, _)) if submitted.version.is_none() => version,
@@ -531,6 +537,11 @@ pub(crate) fn seed(state: &State, request: &Request, subject: &str) -> Result<De
         Some(Stored { id, content: Arc::new(submitted.content), is_deleted: is_set("deleted"), is_exact: false });
     let record = Record::Schema { subject: subject.to_owned(), version, stored };
     Ok(Decision { records: context.into_iter().chain([record]).collect(), reply: response.into() })
+}
+
+/// Returns the GUID of an import, unless it is the one that this registry computes.
+fn other_guid(body: &Map<String, Value>, content: &Content) -> Option<Uuid> {
+    body.get("guid").and_then(|guid| guid.as_str()?.parse().ok()).filter(|guid| *guid != content.guid())
 }
 
 /// Returns the record that a context needs before its first schema.

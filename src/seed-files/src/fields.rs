@@ -6,8 +6,8 @@ use crate::yaml::{Fields, Kind, Value};
 /// The controller writes at most 10,000 records per request: one for the topic, and one per partition and setting.
 pub const PARTITIONS_MAX: i32 = 9_000;
 
-pub const OF_SEED: [&str; 4] = ["topics", "schemas", "groups", "schema_registry"];
-/// Only `ottla restore` reads `source`.
+/// Only `ottla restore` reads `source`, here and in a topic.
+pub const OF_SEED: [&str; 5] = ["topics", "schemas", "groups", "schema_registry", "source"];
 pub const OF_TOPIC: [&str; 15] = [
     "name",
     "partitions",

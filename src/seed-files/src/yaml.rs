@@ -439,6 +439,13 @@ impl<'a> Fields<'a> {
         self.given(name).ok_or_else(|| self.place.error(FieldError::Missing { name: name.to_owned() }))
     }
 
+    /// Reads a mapping, or a JSON object as text.
+    pub fn object(&self, name: &str) -> Result<Option<serde_json::Map<String, serde_json::Value>>, LoadError> {
+        let Some(value) = self.get(name) else { return Ok(None) };
+        let json = value.scalar().map_or_else(|| value.json(), |text| Ok(text.to_owned()))?;
+        serde_json::from_str(&json).map(Some).map_err(|_| value.invalid(name, "a mapping, or a JSON object as text"))
+    }
+
     pub fn items(&self, name: &str) -> Result<&'a [Value<'a>], LoadError> {
         self.get(name).map_or(Ok(&[][..]), |value| value.items(name))
     }

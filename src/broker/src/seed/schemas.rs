@@ -67,8 +67,8 @@ impl Schemas {
             text,
             references,
             compatibility,
-            metadata: object(fields, "metadata")?,
-            rule_set: object(fields, "rule_set")?,
+            metadata: fields.object("metadata")?.map(Into::into),
+            rule_set: fields.object("rule_set")?.map(Into::into),
             import: import(fields)?,
         };
         let normalizes = fields.flag("normalize")?;
@@ -162,14 +162,6 @@ fn import(fields: Fields<'_>) -> Result<Option<Import>, LoadError> {
         guid: fields.get("guid").map(guid).transpose()?,
         is_deleted: fields.flag("deleted")?,
     }))
-}
-
-/// Reads a JSON object that is written as a mapping or as text.
-fn object(fields: Fields<'_>, name: &str) -> Result<Option<serde_json::Value>, LoadError> {
-    let Some(value) = fields.get(name) else { return Ok(None) };
-    let json = value.scalar().map_or_else(|| value.json(), |text| Ok(text.to_owned()))?;
-    let object = serde_json::from_str(&json).map_err(|_| value.invalid(name, "a mapping, or a JSON object as text"))?;
-    Ok(Some(serde_json::Value::Object(object)))
 }
 
 fn level(value: &Value) -> Result<String, LoadError> {

@@ -21,6 +21,8 @@ pub struct Binding {
 /// The values of `AclOperation` that tools check in advance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
+    Read = 3,
+    Write = 4,
     Alter = 7,
     Describe = 8,
     DescribeConfigs = 10,

@@ -30,6 +30,10 @@ impl GroupListing {
     pub fn consumes(&self) -> bool {
         consumes(&self.protocol)
     }
+
+    pub fn is_share_group(&self) -> bool {
+        self.group_type.eq_ignore_ascii_case("share")
+    }
 }
 
 /// Describes a consumer group or a share group. Classic groups have no epochs and no target assignments.

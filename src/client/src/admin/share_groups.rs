@@ -46,6 +46,21 @@ impl Client {
 
     /// Returns the group's offsets. As in Java, a partition that has an error is omitted, with a warning.
     pub async fn share_offsets(&self, group: &str) -> Result<BTreeMap<TopicPartition, ShareOffset>> {
+        let mut offsets = BTreeMap::new();
+        for (partition, result) in self.share_offset_results(group).await? {
+            match result {
+                Ok(offset) => offsets.extend([(partition, offset)]),
+                Err(Error { code, message, .. }) => {
+                    let warning = format!("Skipping return offset for {partition} due to error {code}: {message}.");
+                    self.config().warning("admin.internals.ListShareGroupOffsetsHandler", &warning);
+                }
+            }
+        }
+        Ok(offsets)
+    }
+
+    /// Returns the offset or the error of each of the group's partitions.
+    pub async fn share_offset_results(&self, group: &str) -> Result<BTreeMap<TopicPartition, Result<ShareOffset>>> {
         let request = |_| DescribeShareGroupOffsetsRequest {
             groups: vec![DescribeShareGroupOffsetsRequestGroup { group_id: text(group), topics: None }],
         };
@@ -61,9 +76,8 @@ impl Client {
             for it in &topic.partitions {
                 let partition = TopicPartition::new(&topic.topic_name, it.partition_index);
                 if it.error_code != codes::NONE {
-                    let (code, why) = (it.error_code, it.error_message.as_deref().unwrap_or("null"));
-                    let warning = format!("Skipping return offset for {partition} due to error {code}: {why}.");
-                    self.config().warning("admin.internals.ListShareGroupOffsetsHandler", &warning);
+                    let why = it.error_message.as_deref().unwrap_or("null");
+                    offsets.insert(partition, Err(Error::with(it.error_code, why.to_owned())));
                     continue;
                 }
                 let offset = (it.start_offset >= 0).then(|| ShareOffset {
@@ -71,7 +85,7 @@ impl Client {
                     leader_epoch: (it.leader_epoch >= 0).then_some(it.leader_epoch),
                     lag: (it.lag >= 0).then_some(it.lag),
                 });
-                offsets.insert(partition, offset.unwrap_or_default());
+                offsets.insert(partition, Ok(offset.unwrap_or_default()));
             }
         }
         Ok(offsets)

@@ -112,6 +112,15 @@ impl Client {
         Ok(found)
     }
 
+    /// Returns the user's authorized operations on a topic, which need not exist.
+    pub async fn authorized_on_topic(&self, name: &str) -> Result<Authorized> {
+        let request = metadata_request(Some(&[name.to_owned()]))
+            .with_allow_auto_topic_creation(false)
+            .with_include_topic_authorized_operations(true);
+        let metadata = self.broker_call("describeTopics", To::Any)?.versions(8..=i16::MAX).send(&request).await?;
+        metadata.topics.first().map(|it| Authorized(it.topic_authorized_operations)).ok_or_else(missing_result)
+    }
+
     /// Describes up to `count` partitions, starting at `first`. Fails with UNSUPPORTED_VERSION if the broker does not
     /// support DescribeTopicPartitions.
     pub async fn describe_partition_range(&self, name: &str, first: i32, count: i32) -> Result<TopicDescription> {

@@ -6,6 +6,8 @@ use super::error::{CopyError, Result};
 use super::lookups::{CONCURRENT_REQUESTS, Lookup, Lookups};
 use super::omission::Omission;
 use super::progress::note;
+use super::registry_settings::RegistrySettings;
+use crate::words::some_of;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use ottla_kafka_tools::console::schemas::registry::{Registry, in_context_of};
 use serde_json::Value;
@@ -27,24 +29,21 @@ pub(super) struct Version {
     /// The name and target of each reference.
     pub references: Vec<(String, VersionKey)>,
     pub is_deleted: bool,
-    pub compatibility: Option<String>,
-}
-
-struct Subject {
-    live_versions: Vec<i64>,
-    compatibility: Option<String>,
 }
 
 pub(super) struct Catalog {
     pub lookups: Lookups,
-    subjects: BTreeMap<String, Subject>,
+    /// The versions of each subject that are not deleted.
+    live_versions: BTreeMap<String, Vec<i64>>,
+    pub settings: RegistrySettings,
     pub versions: BTreeMap<VersionKey, Version>,
     /// The ids of the default context that a topic uses, although its own subject does not have them.
     borrowed_ids: BTreeSet<i64>,
     /// The subjects that are incomplete or missing for lack of a permission.
     denied: BTreeSet<String>,
-    /// The subjects whose compatibility level could not be read, each with the reason.
-    unknown_levels: BTreeMap<String, String>,
+    /// Those among them that may not exist, and whose keys or values have had no schema id.
+    unused: BTreeSet<String>,
+    is_list_denied: bool,
     text_bytes: usize,
 }
 
@@ -52,34 +51,76 @@ impl Catalog {
     pub(super) fn new(registry: Registry) -> Catalog {
         Catalog {
             lookups: Lookups::new(registry),
-            subjects: BTreeMap::new(),
+            live_versions: BTreeMap::new(),
+            settings: RegistrySettings::default(),
             versions: BTreeMap::new(),
             borrowed_ids: BTreeSet::new(),
             denied: BTreeSet::new(),
-            unknown_levels: BTreeMap::new(),
+            unused: BTreeSet::new(),
+            is_list_denied: false,
             text_bytes: 0,
         }
     }
 
     pub(super) fn omissions(&self) -> Vec<Omission> {
-        let denied = Vec::from_iter(self.denied.iter().cloned());
+        let denied = Vec::from_iter(self.denied.difference(&self.unused).cloned());
         let denied = (!denied.is_empty()).then_some(Omission::DeniedSubjects { subjects: denied });
-        let levels = self.unknown_levels.values().next().map(|why| Omission::UnknownCompatibility {
-            subjects: self.unknown_levels.keys().cloned().collect(),
-            why: why.clone(),
-        });
-        denied.into_iter().chain(levels).collect()
+        let unlisted = self.is_list_denied.then_some(Omission::UnlistedSubjects);
+        denied.into_iter().chain(unlisted).chain(self.settings.omission()).collect()
     }
 
-    /// Adds all versions of these subjects, as far as they exist and the user may read them.
-    pub(crate) async fn add_subjects(&mut self, subjects: &[String]) -> Result<()> {
+    /// Adds the subjects that topics may have. A registry also denies those that do not exist, so a denial counts only
+    /// after [`Catalog::mark_used`].
+    pub(super) async fn add_possible_subjects(&mut self, subjects: &[String]) -> Result<()> {
+        self.unused = self.add_subjects(subjects).await?.into_iter().collect();
+        Ok(())
+    }
+
+    pub(super) fn mark_used(&mut self, subject: &str) {
+        self.unused.remove(subject);
+    }
+
+    pub(super) fn report_unused(&self) {
+        if !self.unused.is_empty() {
+            note(&format!(
+                "The registry denies access to subject {}, which may not exist. No copied record needs it.",
+                some_of(&Vec::from_iter(&self.unused))
+            ));
+        }
+    }
+
+    pub(super) async fn add_all_subjects(&mut self) -> Result<()> {
+        // A registry without contexts finds nothing under the wildcard for all contexts.
+        for prefix in [":*:", ""] {
+            let listed = if_allowed(self.lookups.get(&["subjects"], &[DELETED, ("subjectPrefix", prefix)]).await)?;
+            self.is_list_denied = listed.is_none();
+            let subjects = Vec::from_iter(listed.iter().flat_map(items).filter_map(|it| Some(it.as_str()?.to_owned())));
+            if !subjects.is_empty() {
+                subjects.iter().for_each(|it| self.mark_used(it));
+                return self.add_subjects(&subjects).await.map(drop);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the settings of the default context, and of those that the subjects are in.
+    pub(super) async fn add_contexts(&mut self) {
+        let of_subjects = self.live_versions.keys().map(|it| in_context_of(it, ""));
+        for context in BTreeSet::from_iter(of_subjects.chain([String::new()])) {
+            self.settings.add(&self.lookups, &context).await;
+        }
+    }
+
+    /// Adds all versions of these subjects, as far as they exist and the user may read them. Returns the subjects whose
+    /// versions the user may not list.
+    async fn add_subjects(&mut self, subjects: &[String]) -> Result<Vec<String>> {
         let lookups = &self.lookups;
         let requests = stream::iter(subjects)
             .map(|it| async move { if_allowed(lookups.get(&["subjects", it, "versions"], &[DELETED]).await) });
         let lists: Vec<_> = requests.buffered(CONCURRENT_REQUESTS).try_collect().await?;
-        let mut keys = Vec::new();
+        let (mut keys, mut unlisted) = (Vec::new(), Vec::new());
         for (subject, versions) in subjects.iter().zip(lists) {
-            self.denied.extend(versions.is_none().then(|| subject.clone()));
+            unlisted.extend(versions.is_none().then(|| subject.clone()));
             keys.extend(versions.iter().flat_map(items).filter_map(|it| Some((subject.clone(), it.as_i64()?))));
         }
         keys.retain(|key| !self.versions.contains_key(key));
@@ -96,7 +137,8 @@ impl Catalog {
         for key in keys {
             self.add_if_allowed(key).await?;
         }
-        Ok(())
+        self.denied.extend(unlisted.iter().cloned());
+        Ok(unlisted)
     }
 
     /// Prepares for [`Catalog::add_id`] with these scopes and ids.
@@ -147,7 +189,7 @@ impl Catalog {
         if is_unplaced && !self.versions.values().any(|it| it.id == id && it.entry["schema"] == entry["schema"]) {
             let subject = in_context_of(entry["subject"].as_str().unwrap_or_default(), &format!("ottla-copy-{id}"));
             note(&format!("The registry names no readable subject for schema {id}, so it is copied as {subject}."));
-            self.subjects.insert(subject.clone(), Subject { live_versions: vec![1], compatibility: None });
+            self.live_versions.insert(subject.clone(), vec![1]);
             let references = self.insert((subject, 1), id, entry.clone()).await?;
             self.add(references, &mut BTreeSet::new()).await?;
         }
@@ -173,6 +215,7 @@ impl Catalog {
         let mut added = BTreeSet::new();
         if if_allowed(self.add(vec![key.clone()], &mut added).await)?.is_none() {
             self.versions.retain(|key, _| !added.contains(key));
+            self.mark_used(&key.0);
             self.denied.insert(key.0);
         }
         Ok(())
@@ -221,31 +264,17 @@ impl Catalog {
             }
             references.push((name.to_owned(), target));
         }
-        match self.subjects.get_mut(&key.0) {
-            None => self.add_subject(&key.0).await?,
-            // The version may have been registered during the copy.
-            Some(subject) if subject.live_versions.iter().all(|it| *it < key.1) => {
-                subject.live_versions = live_versions(&self.lookups, &key.0).await?;
+        // The version may have been registered during the copy.
+        if self.live_versions.get(&key.0).is_none_or(|live| live.iter().all(|it| *it < key.1)) {
+            let live = live_versions(&self.lookups, &key.0).await?;
+            if self.live_versions.insert(key.0.clone(), live).is_none() {
+                self.settings.add(&self.lookups, &key.0).await;
             }
-            Some(_) => {}
         }
-        let subject = &self.subjects[&key.0];
-        let (is_deleted, compatibility) = (!subject.live_versions.contains(&key.1), subject.compatibility.clone());
+        let is_deleted = !self.live_versions[&key.0].contains(&key.1);
         let targets = references.iter().map(|(_, target)| target.clone()).collect();
-        self.versions.insert(key, Version { id, entry, references, is_deleted, compatibility });
+        self.versions.insert(key, Version { id, entry, references, is_deleted });
         Ok(targets)
-    }
-
-    async fn add_subject(&mut self, name: &str) -> Result<()> {
-        let live_versions = live_versions(&self.lookups, name).await?;
-        // Reading the level needs a permission of its own, and records can be read without it.
-        let config = self.lookups.get(&["config", name], &[]).await.unwrap_or_else(|why| {
-            self.unknown_levels.insert(name.to_owned(), why.to_string());
-            Value::Null
-        });
-        let compatibility = config["compatibilityLevel"].as_str().map(str::to_owned);
-        self.subjects.insert(name.to_owned(), Subject { live_versions, compatibility });
-        Ok(())
     }
 }
 
@@ -273,6 +302,28 @@ fn gaps(versions: &BTreeMap<VersionKey, Version>, ids: &BTreeSet<i64>) -> Vec<(S
         found.extend(ids.difference(own).filter(|id| Some(*id) < own.last()).map(|id| (context.clone(), *id)));
     }
     found
+}
+
+/// Fails if an id has two schemas, which happens where the topic of one registry is mirrored into another.
+pub(super) fn check_ids(versions: &BTreeMap<VersionKey, Version>) -> Result<()> {
+    let mut first = BTreeMap::new();
+    for ((subject, _), Version { id, entry, .. }) in versions {
+        let text = entry["schema"].as_str().unwrap_or_default();
+        let (other, other_text) = *first.entry((in_context_of(subject, ""), id)).or_insert((subject, text));
+        if !is_same_text(text, other_text) {
+            return Err(CopyError::SharedId { id: *id, subjects: [other.clone(), subject.clone()] });
+        }
+    }
+    Ok(())
+}
+
+/// Registries differ in white space, and in the order of JSON's keys.
+pub(crate) fn is_same_text(one: &str, other: &str) -> bool {
+    one == other
+        || match (serde_json::from_str::<Value>(one), serde_json::from_str::<Value>(other)) {
+            (Ok(one), Ok(other)) => one == other,
+            _ => one.split_whitespace().eq(other.split_whitespace()),
+        }
 }
 
 /// Sorts versions so that each follows its references and, where possible, the earlier versions of its subject.
@@ -314,10 +365,7 @@ mod tests {
 
     fn version(subject: &str, number: i64, target: Option<&str>) -> (VersionKey, Version) {
         let references = Vec::from_iter(target.map(|it| (String::new(), (it.to_owned(), 1))));
-        (
-            (subject.to_owned(), number),
-            Version { id: 1, entry: Value::Null, references, is_deleted: false, compatibility: None },
-        )
+        ((subject.to_owned(), number), Version { id: 1, entry: Value::Null, references, is_deleted: false })
     }
 
     #[test]
@@ -345,6 +393,19 @@ mod tests {
             (key, Version { id, ..plain })
         });
         assert_eq!(gaps(&BTreeMap::from(all), &BTreeSet::from([2, 4, 9])), [(":.x:".to_owned(), 2)]);
+    }
+
+    #[test]
+    fn an_id_may_have_one_schema_in_each_context() {
+        let passes = |all: [(&str, &str); 2]| {
+            check_ids(&BTreeMap::from(all.map(|(subject, text)| {
+                let (key, plain) = version(subject, 1, None);
+                (key, Version { entry: serde_json::json!({ "schema": text }), ..plain })
+            })))
+            .is_ok()
+        };
+        assert!(passes([("a", "{}"), ("b", "{ }")]) && passes([("a", "{}"), (":.x:a", "true")]));
+        assert!(!passes([("a", "{}"), ("b", "true")]));
     }
 
     #[test]

@@ -137,7 +137,7 @@ impl<'a> Cursor<'a> {
         if self.left != self.partition.slice || log_start >= self.left.end {
             return Err(CopyError::Overtaken { partition, offset, log_start });
         }
-        allowed.accept(Omission::OldestDeleted { partition, offset, log_start })?;
+        allowed.accept(&[Omission::OldestDeleted { partition, offset, log_start }])?;
         (self.partition.slice.start, self.left.start, self.has_skipped) = (log_start, log_start, true);
         Ok(())
     }

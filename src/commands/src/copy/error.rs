@@ -2,17 +2,21 @@
 
 use super::limits::{PARTITIONS_MAX, SEED_BYTES_MAX};
 use super::mask::MaskError;
-use super::omission::Omission;
+use super::omission::{Missing, Omission};
 use crate::own_command::with_causes;
-use crate::words::bytes;
+use crate::words::{bytes, counted};
 use ottla_base::errors::codes;
 use ottla_client::{Error, TopicPartition};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::{fmt, io};
 
 pub(super) type Result<T> = std::result::Result<T, CopyError>;
 
 pub(crate) const COPY_LESS: &str = "Select fewer topics, or fewer records with --last, --since, --until or --partition";
+
+/// How many omissions a message explains.
+const OMISSIONS_MAX: usize = 6;
 
 #[derive(Debug)]
 pub(super) enum CopyError {
@@ -23,7 +27,7 @@ pub(super) enum CopyError {
     TooManyPartitions { topic: String, count: usize },
     NoPartition { number: i32 },
     TopicGone { topic: String },
-    Incomplete(Omission),
+    Incomplete { omissions: Vec<Omission>, values: BTreeSet<Missing> },
     CleanerAhead { partition: TopicPartition },
     Overtaken { partition: TopicPartition, offset: i64, log_start: i64 },
     Truncated { partition: TopicPartition, offset: i64 },
@@ -32,6 +36,7 @@ pub(super) enum CopyError {
     RecordTooLarge { partition: TopicPartition, offset: i64 },
     Registry { what: String, why: String },
     RegistryDenied { what: String, why: String },
+    SharedId { id: i64, subjects: [String; 2] },
     Mask(MaskError),
     MaskKey { path: PathBuf, cause: io::Error },
     MaskRecord { partition: TopicPartition, offset: i64, cause: Box<MaskError>, advice: String },
@@ -94,12 +99,14 @@ impl fmt::Display for CopyError {
                  higher --rate, or copy fewer topics"
             ),
             Self::TopicGone { topic } => write!(f, "Topic {topic} was deleted or recreated during the copy"),
-            Self::Incomplete(omission) => write!(
-                f,
-                "{omission}. {}. To accept such a copy, add --allow-missing {}",
-                omission.remedy(),
-                omission.kind().name()
-            ),
+            Self::Incomplete { omissions, values } => {
+                omissions.iter().take(OMISSIONS_MAX).try_for_each(|it| write!(f, "{it}. {}. ", it.remedy()))?;
+                if omissions.len() > OMISSIONS_MAX {
+                    write!(f, "The copy has {}. ", counted(omissions.len() - OMISSIONS_MAX, "further gap"))?;
+                }
+                let values = Vec::from_iter(values.iter().map(Missing::to_string));
+                write!(f, "To accept such a copy, add --allow-missing {}", values.join(","))
+            }
             Self::Overtaken { partition, offset, log_start } => write!(
                 f,
                 "The records of {partition} from offset {offset} were deleted before they could be read, probably by \
@@ -125,6 +132,11 @@ impl fmt::Display for CopyError {
                 "Cannot read {what} from the schema registry: {why}. The registry's user needs the permission to read it"
             ),
             Self::Registry { what, why } => write!(f, "Cannot read {what} from the schema registry: {why}"),
+            Self::SharedId { id, subjects: [one, other] } => write!(
+                f,
+                "The subjects {one} and {other} have different schemas with the id {id}, which no other registry \
+                 could load. Copy their topics separately, or resolve the conflict in the registry"
+            ),
             Self::Mask(cause) => write!(f, "{cause}"),
             Self::MaskKey { path, cause } => write!(f, "Cannot read --mask-key-file {}: {cause}", path.display()),
             Self::MaskRecord { partition, offset, cause, advice } => {

@@ -18,7 +18,7 @@ use ottla_record::schema_id::Side;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-const DETAILS_FILE: &str = "masking.txt";
+pub(crate) const DETAILS_FILE: &str = "masking.txt";
 
 /// One `--mask` or `--mask-in`.
 struct Mask {

@@ -35,6 +35,7 @@ mod pool;
 mod progress;
 mod reader;
 mod record;
+pub(crate) mod registry_settings;
 mod repartition;
 mod schemas;
 mod secret;
@@ -48,8 +49,8 @@ mod withheld;
 mod writer;
 
 pub use omission::Missing;
-pub use options::{Grace, Options, Repartition, Since, Slice, TopicPattern};
-pub(crate) use schemas::is_plausible;
+pub use options::{Grace, GroupPattern, Options, Repartition, Since, Slice, TopicPattern};
+pub(crate) use {catalog::is_same_text, masking::DETAILS_FILE as MASKING_FILE, schemas::is_plausible};
 
 use crate::doctor::text::{option, printable};
 use crate::own_command;
@@ -64,9 +65,11 @@ use ottla_kafka_tools::console::schemas::registry::Registry;
 use ottla_kafka_tools::{errln, outln};
 use ottla_net::time::Instant;
 use ottla_os::signal::Signal;
+use ottla_record::schema_id::Side;
 use plan::Topic;
 use progress::{Progress, note};
 use reader::Source;
+use registry_settings::RegistrySettings;
 use schemas::Schemas;
 use std::process::ExitCode;
 use writer::{Output, Written};
@@ -118,18 +121,22 @@ async fn copy(options: &Options, progress: &Progress) -> Result<()> {
     let (client, mut schemas) = connect(options).await?;
     let allowed = Allowed(&options.allow_missing);
     let source = Source { client: &client, rate: options.rate, progress, allowed };
-    let mut topics = plan::topics(&client, &options.topics, allowed).await?;
+    let mut omissions = Vec::new();
+    let mut topics = plan::topics(&client, options, &mut omissions).await?;
     masking.as_mut().map_or(Ok(()), |it| it.plan(topics.iter().map(|topic| topic.name.as_str())))?;
     plan::select_partitions(&mut topics, &options.partitions)?;
     if let Some(schemas) = &mut schemas {
-        schemas.add_topics(&topics, allowed).await?;
+        schemas.add_topics(&topics, options.selects_registry()?).await?;
     }
     // Groups are read first, so that an active group is not already past the end offsets.
-    let mut groups = groups::read(&client, &options.groups, &topics, allowed).await?;
+    let mut groups = groups::read(&client, &options.groups, options.is_masked(), &topics, &mut omissions).await?;
+    // Those of the registry are reported at the end, when the records have shown all of them.
+    allowed.require(&[omissions.clone(), schemas.iter().flat_map(|it| it.catalog.omissions()).collect()].concat())?;
+    allowed.accept(&omissions)?;
     if options.mask_all {
-        groups::drop_metadata(&mut groups);
+        groups::drop_metadata(&mut groups.seeded);
     }
-    if options.until.is_some() && !groups.is_empty() {
+    if options.until.is_some() && !groups.seeded.is_empty() {
         note("Groups get their current offsets, not those at --until. To replay the records, reset them in the copy.");
     }
     offsets::fix(source, &mut topics, options.slice, options.until, options.grace).await?;
@@ -143,31 +150,35 @@ async fn copy(options: &Options, progress: &Progress) -> Result<()> {
     }
 
     let writers = transfer::run(source, &mut topics, schemas.as_mut(), masking.as_mut(), &mut output).await?;
-    groups::clamp(&mut groups, &topics);
+    groups::clamp(&mut groups.seeded, &topics);
     let (mut topic_entries, mut files, mut unknown_schemas) = (String::new(), Vec::new(), Vec::new());
+    let mut omissions = Vec::new();
     for (topic, (writer, known)) in topics.iter_mut().zip(writers) {
-        let mut written = writer.finish(&mut output, topic, &mut groups).await?;
-        if schemas.is_some() && written.without_schema > 0 {
-            allowed.require(Omission::UnknownSchemas { topic: topic.name.clone(), records: written.without_schema })?;
+        let partial = seed::partial(topic, options);
+        let written = writer.finish(&mut output, topic, &mut groups.seeded).await?;
+        let omission = missing_schemas(topic, &written, schemas.is_some());
+        if options.mask_all && omission.is_some() {
+            unknown_schemas.push(masking::unknown_schemas(&topic.name, written.without_schema, schemas.is_some()));
         }
-        if options.mask_all && written.without_schema > 0 {
-            // This replaces the note of `describe_topic`, and follows the summary.
-            let records = std::mem::take(&mut written.without_schema);
-            unknown_schemas.push(masking::unknown_schemas(&topic.name, records, schemas.is_some()));
-        }
+        // `--allow-missing schemas` says nothing about one topic, so a restore must ask again.
+        let has_accepted_ids = schemas.is_some() && omission.is_some() && !allowed.contains(&Missing::Schemas);
+        omissions.extend(omission);
         let is_masked = masking.as_ref().is_some_and(|it| it.applies_to(&topic.name));
-        topic_entries += &describe_topic(topic, &written, schemas.as_ref(), &seed::source(topic, options, is_masked));
+        let source = seed::source(topic, &partial, is_masked, has_accepted_ids);
+        topic_entries += &describe_topic(topic, &written, schemas.is_some(), &source);
         masking.iter_mut().for_each(|it| it.set_record_count(&topic.name, written.records));
         files.push(leaks::TopicFiles { topic: topic.name.clone(), files: written.files, schemas: known.resolved });
     }
     let mut summary = masking.as_ref().map_or(Ok(Summary::default()), |it| it.finish(&mut output.dir))?;
     summary.warnings.splice(..0, unknown_schemas);
-    if let Some(schemas) = &mut schemas {
-        schemas.finish(allowed).await?;
+    match &mut schemas {
+        Some(schemas) => schemas.finish(omissions, allowed).await?,
+        None => allowed.accept(&omissions)?,
     }
+    schemas.iter().try_for_each(|it| catalog::check_ids(&it.catalog.versions))?;
     let versions = schemas.as_ref().map_or(Ok(Vec::new()), |it| catalog::in_load_order(&it.catalog.versions))?;
     if let Some(masking) = &masking {
-        let copied = leaks::Contents { dir: &output.dir, topics: &files, groups: &groups, versions: &versions };
+        let copied = leaks::Contents { dir: &output.dir, topics: &files, groups: &groups.seeded, versions: &versions };
         let (findings, problem) = leaks::check(masking.originals(), copied, &options.allow_readable).await?;
         summary.warnings.extend(findings);
         if let Some(problem) = problem {
@@ -176,8 +187,10 @@ async fn copy(options: &Options, progress: &Progress) -> Result<()> {
         }
     }
     output.dir.release().await?;
-    let schema_entries = seed::schemas(&versions, &mut output.dir)?;
-    let path = output.dir.finish(&seed::text(&schema_entries, &topic_entries, &groups))?;
+    let no_settings = RegistrySettings::default();
+    let registry = schemas.as_ref().map_or(&no_settings, |it| &it.catalog.settings);
+    let schema_entries = seed::schemas(&versions, registry, &mut output.dir)?;
+    let path = output.dir.finish(&seed::text(&schema_entries, &topic_entries, &groups, registry))?;
 
     progress::clear_line();
     for line in &summary.lines {
@@ -188,7 +201,7 @@ async fn copy(options: &Options, progress: &Progress) -> Result<()> {
         counted(output.records, "record"),
         counted(topics.len(), "topic"),
         counted(versions.len(), "schema version"),
-        counted(groups.len(), "group"),
+        counted(groups.seeded.len() + groups.others.len() + groups.shared.len(), "group"),
         started.elapsed().as_secs_f64(),
         bytes(progress.fetched_bytes.get())
     );
@@ -197,6 +210,9 @@ async fn copy(options: &Options, progress: &Progress) -> Result<()> {
         "Start a broker with this copy:\n  ottla --ephemeral {}",
         printable(&option("--seed", &path.to_string_lossy()))
     );
+    if groups.seeded.is_empty() && !groups.others.is_empty() {
+        outln!("That broker has no group offsets unless you copy with --group. `ottla restore` sets all of them.");
+    }
     summary.warnings.iter().for_each(|warning| note(warning));
     Ok(())
 }
@@ -216,25 +232,23 @@ async fn connect(options: &Options) -> Result<(Client, Option<Schemas>)> {
     Ok((client, Some(Schemas::connect(Catalog::new(registry)).await?)))
 }
 
-/// Warns about what a topic's copy is missing, and returns its entry in `seed.yaml`.
-fn describe_topic(topic: &Topic, written: &Written, schemas: Option<&Schemas>, source: &str) -> String {
+fn missing_schemas(topic: &Topic, written: &Written, has_registry: bool) -> Option<Omission> {
+    let (topic, records) = (topic.name.clone(), written.without_schema);
+    (records > 0).then(|| match has_registry {
+        true => Omission::UnknownSchemas { topic, records, ids: written.unknown_ids.clone() },
+        false => Omission::NoRegistry { topic },
+    })
+}
+
+/// Warns about what a topic's copy may be missing, and returns its entry in `seed.yaml`.
+fn describe_topic(topic: &Topic, written: &Written, has_registry: bool, source: &str) -> String {
     let name = &topic.name;
-    if written.without_schema > 0 {
-        let advice = match schemas {
-            Some(_) => "The registry does not return those ids, so only the bytes are copied",
-            None => "Add --schema-registry URL to copy the schemas, which deserializers need",
-        };
-        note(&format!(
-            "Topic {name} seems to have schema ids in {}. {advice}.",
-            counted(written.without_schema, "record")
-        ));
-    }
-    if written.long_keys > 0 {
+    for side in Side::BOTH.into_iter().filter(|side| written.has_longs[*side as usize]) {
         let advice =
-            if schemas.is_some() { "their schemas are missing from the registry" } else { "add --schema-registry URL" };
+            if has_registry { "their schemas are missing from the registry" } else { "add --schema-registry URL" };
         note(&format!(
-            "Topic {name} has 8-byte keys that begin like a schema id, as large numbers do. If they are not numbers, \
-             {advice}."
+            "Topic {name} has 8-byte {side}s that begin like a schema id, as large numbers do. If they are not \
+             numbers, {advice}."
         ));
     }
     let settings = topic.settings.for_copy(written.record_bytes_max);

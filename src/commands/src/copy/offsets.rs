@@ -27,10 +27,6 @@ pub(crate) async fn fix(
     grace: Option<Grace>,
 ) -> Result<()> {
     let is_sliced = slice != Slice::All || until.is_some();
-    let unknown = Vec::from_iter(topics.iter().filter(|it| it.settings.is_assumed).map(|it| it.name.clone()));
-    if is_sliced && !unknown.is_empty() {
-        source.allowed.accept(Omission::UnknownPolicy { topics: unknown })?;
-    }
     let at = async |time: i64| {
         let selected = topics.iter().flat_map(|topic| &topic.partitions).filter(|it| it.is_selected);
         list(source.client, selected.map(|it| (it.name.clone(), time)).collect(), Isolation::ReadUncommitted).await
@@ -51,12 +47,14 @@ pub(crate) async fn fix(
             partition.needs_every_key = is_complete && (topic.settings.is_compacted() || topic.settings.is_assumed);
             partition.log = log_start..high_watermark.max(stable);
             partition.slice = log_start..stable;
+            partition.has_open_transaction = stable < high_watermark;
             sliced.extend((!is_complete).then_some(partition));
         }
     }
     if let Some(Since(time)) = until {
         let ends = times::ends_before(source, &mut sliced, time, grace).await?;
         for (end, partition) in ends.into_iter().zip(&mut sliced) {
+            let Some(end) = end else { continue };
             (partition.slice.end, partition.log.start) = (end, partition.log.start.min(end));
             partition.until = Some(time);
         }
@@ -94,12 +92,12 @@ async fn await_transactions(source: Source<'_>, high_watermarks: &ByPartition) -
                 "Waiting up to {} s for an open transaction in {}. To copy only what precedes it, add --allow-missing {}.",
                 client.config().api_timeout.as_secs(),
                 some_of(&places),
-                Missing::OpenTransactions.name()
+                Missing::OpenTransactions
             ));
             client.deadline()
         };
-        if allowed.contains(Missing::OpenTransactions) || !backoff.wait(*deadline.get_or_insert_with(announce)).await {
-            return allowed.accept(Omission::OpenTransaction { places }).map(|()| stable);
+        if allowed.contains(&Missing::OpenTransactions) || !backoff.wait(*deadline.get_or_insert_with(announce)).await {
+            return allowed.accept(&[Omission::OpenTransaction { places }]).map(|()| stable);
         }
     }
 }

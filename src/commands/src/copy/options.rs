@@ -1,6 +1,7 @@
 //! What the user asks `ottla copy` to do.
 
 use super::omission::Missing;
+use super::plan::REGISTRY_TOPIC;
 use chrono::Utc;
 use ottla_base::typed_time;
 use ottla_java::pattern::Pattern;
@@ -14,7 +15,7 @@ pub struct Options {
     pub schema_registry: Option<String>,
     pub topics: Vec<TopicPattern>,
     pub slice: Slice,
-    pub groups: Vec<String>,
+    pub groups: Vec<GroupPattern>,
     /// The limit for fetched bytes per second.
     pub rate: Option<u64>,
     pub masks: Vec<String>,
@@ -32,6 +33,19 @@ pub struct Options {
     pub keep: Vec<String>,
     pub repartition: Repartition,
     pub allow_readable: Vec<String>,
+}
+
+impl Options {
+    pub(super) fn is_masked(&self) -> bool {
+        self.mask_all || !self.masks.is_empty() || !self.topic_masks.is_empty()
+    }
+
+    /// Whether all subjects are copied, because a pattern such as `.*` also selects the registry's own topic. A masked
+    /// copy is meant to be shared, so it has only the schemas of its topics.
+    pub(super) fn selects_registry(&self) -> ottla_client::Result<bool> {
+        let matches = self.topics.iter().map(|it| it.matches(REGISTRY_TOPIC));
+        Ok(!self.is_masked() && matches.collect::<ottla_client::Result<Vec<_>>>()?.contains(&true))
+    }
 }
 
 /// Which records of a partition are copied, unless its topic is compacted.
@@ -93,6 +107,34 @@ impl FromStr for TopicPattern {
     }
 }
 
+/// The name of a group, or a Java regular expression for entire names. A name may have any characters, so it always
+/// matches itself.
+#[derive(Clone, Debug)]
+pub struct GroupPattern {
+    pub(super) text: String,
+    pattern: Option<Pattern>,
+}
+
+impl GroupPattern {
+    pub(super) fn is_name(&self) -> bool {
+        self.pattern.is_none()
+    }
+
+    pub(super) fn matches(&self, group: &str) -> ottla_client::Result<bool> {
+        let pattern = self.pattern.as_ref().filter(|_| group != self.text);
+        let matches = pattern.map_or(Ok(group == self.text), |it| it.matches(group));
+        matches.map_err(|why| ottla_client::Error::kafka(why.to_string()))
+    }
+}
+
+impl From<&str> for GroupPattern {
+    fn from(text: &str) -> GroupPattern {
+        // A dot alone is part of a name far more often than a wildcard.
+        let is_pattern = text.contains(['*', '+', '?', '|', '(', '[', '{', '\\']);
+        GroupPattern { text: text.to_owned(), pattern: Pattern::new(text).ok().filter(|_| is_pattern) }
+    }
+}
+
 /// A time in milliseconds since 1970. It is never negative, because ListOffsets gives such times other meanings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Since(pub(crate) i64);
@@ -135,6 +177,13 @@ fn number(digits: &str) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_group_is_a_name_or_a_pattern() {
+        let matches = |text: &str, group| GroupPattern::from(text).matches(group).unwrap();
+        assert!(matches("billing.*", "billing-eu") && matches("a|b", "b") && !matches("billing.*", "old-billing"));
+        assert!(matches("a+b", "a+b") && matches("open(", "open(") && !matches("my.app", "my-app"));
+    }
 
     #[test]
     fn since_is_an_age_or_a_time() {

@@ -3,8 +3,8 @@
 use super::cursor::Observed;
 use super::error::{CopyError, Result};
 use super::limits::PARTITIONS_MAX;
-use super::omission::{Allowed, Omission};
-use super::options::TopicPattern;
+use super::omission::Omission;
+use super::options::{Options, Slice, TopicPattern};
 use super::progress::note;
 use super::settings::SourceSettings;
 use crate::words::some_of;
@@ -22,6 +22,21 @@ use std::time::Duration;
 /// How long a topic must be missing to count as deleted. A broker that has just started may not know it yet.
 const MISSING_MIN: Duration = Duration::from_secs(3);
 
+/// A registry stores its schemas there. They are copied through its API, because Ottla's brokers own this topic.
+pub(super) const REGISTRY_TOPIC: &str = "_schemas";
+/// The prefixes of topics that the brokers of other vendors own, but do not flag as internal.
+const OF_VENDORS: [&str; 9] = [
+    "__amazon_msk_canary",
+    "__redpanda.",
+    "_confluent-link-metadata",
+    "_confluent-metadata-auth",
+    "_confluent-metrics",
+    "_confluent-telemetry-metrics",
+    "_confluent-tier-state",
+    "_confluent_balancer_",
+    "_redpanda.",
+];
+
 pub(super) struct Topic {
     pub name: String,
     pub settings: SourceSettings,
@@ -37,6 +52,8 @@ pub(super) struct Partition {
     pub is_selected: bool,
     /// Whether the slice grows if compaction removes some of its records.
     pub needs_every_key: bool,
+    /// Whether an open transaction has ended the slice before the high watermark.
+    pub has_open_transaction: bool,
     pub observed: Observed,
     /// From the log start offset to the high watermark.
     pub log: Range<i64>,
@@ -54,6 +71,7 @@ impl Partition {
             topic_id,
             is_selected: true,
             needs_every_key: false,
+            has_open_transaction: false,
             observed: Observed::default(),
             log: 0..0,
             slice: 0..0,
@@ -63,11 +81,16 @@ impl Partition {
 }
 
 /// Returns the matching topics, sorted by name, without their offsets.
-pub(super) async fn topics(client: &Client, patterns: &[TopicPattern], allowed: Allowed<'_>) -> Result<Vec<Topic>> {
+pub(super) async fn topics(client: &Client, options: &Options, omissions: &mut Vec<Omission>) -> Result<Vec<Topic>> {
     // Before version 4, a Metadata request may create the topics that it names.
     let supported = client.call("listTopics", To::Any).versions(4..=i16::MAX).version_of(MetadataRequest::KEY).await;
     supported.map_err(|cause| Error::kafka("Cannot connect to the cluster").caused_by(cause))?;
-    let names = select(&client.list_topics().await?, patterns, allowed)?;
+    let all = client.list_topics().await?;
+    let names = select(&all, &options.topics, omissions)?;
+    let has_registry = all.iter().any(|it| it.name == REGISTRY_TOPIC);
+    if has_registry && options.schema_registry.is_none() && options.selects_registry()? {
+        omissions.push(Omission::SkippedRegistry { topic: REGISTRY_TOPIC.to_owned() });
+    }
     let resources = Vec::from_iter(names.iter().map(|name| Resource { kind: Kind::Topic, name: name.clone() }));
     let mut descriptions = client.describe_topics(&names).await?;
     let (mut topics, mut denied) = (Vec::new(), Vec::new());
@@ -92,17 +115,17 @@ pub(super) async fn topics(client: &Client, patterns: &[TopicPattern], allowed: 
                 return Err(Error::kafka(format!("Cannot read the settings of topic {name}")).caused_by(cause).into());
             }
         };
+        let names = settings.original.omitted.clone();
+        omissions.extend((!names.is_empty()).then(|| Omission::UnknownSettings { topic: name.clone(), names }));
         // A partition has more replicas while it is moved.
         let replicas = described.partitions.iter().map(|it| it.replicas.len()).min().unwrap_or(1);
         topics.push(Topic { name, settings, replicas, partitions });
     }
     if !denied.is_empty() {
-        note(&format!(
-            "Cannot read the settings of topic {} without the permission DESCRIBE_CONFIGS. The copy assumes \
-             cleanup.policy=delete, the message.timestamp.type of the records, and defaults for the rest. You can \
-             change them in seed.yaml.",
-            some_of(&denied)
-        ));
+        omissions.push(Omission::DeniedSettings { topics: denied.clone() });
+        if options.slice != Slice::All || options.until.is_some() {
+            omissions.push(Omission::UnknownPolicy { topics: denied });
+        }
     }
     Ok(topics)
 }
@@ -154,7 +177,7 @@ pub(crate) async fn refresh(client: &Client, partitions: impl Iterator<Item = &m
     Ok(())
 }
 
-fn select(all: &[TopicListing], patterns: &[TopicPattern], allowed: Allowed<'_>) -> Result<Vec<String>> {
+fn select(all: &[TopicListing], patterns: &[TopicPattern], omissions: &mut Vec<Omission>) -> Result<Vec<String>> {
     let (mut selected, mut skipped, mut unmatched) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
     // A topic that the user may not describe is invisible, which shows only if nothing else matches in its place.
     for pattern in patterns.iter().flat_map(TopicPattern::alternatives) {
@@ -164,9 +187,8 @@ fn select(all: &[TopicListing], patterns: &[TopicPattern], allowed: Allowed<'_>)
             if !pattern.matches(&topic.name)? {
                 continue;
             }
-            // Vendors do not flag their internal topics, but a user's topic may have such a name too.
-            let looks_internal = ["__", "_confluent"].iter().any(|prefix| topic.name.starts_with(prefix));
-            if is_internal(topic) || (looks_internal && topic.name != *text) {
+            let is_of_vendor = OF_VENDORS.iter().any(|prefix| topic.name.starts_with(prefix));
+            if is_internal(topic) || (is_of_vendor && topic.name != *text) {
                 skipped.insert(&topic.name);
                 outcome = outcome.map_err(|_| CopyError::OnlyInternal { pattern: text.clone() });
             } else {
@@ -183,7 +205,7 @@ fn select(all: &[TopicListing], patterns: &[TopicPattern], allowed: Allowed<'_>)
         if selected.is_empty() {
             return Err(CopyError::NoMatch { pattern });
         }
-        allowed.accept(Omission::NoTopic { pattern })?;
+        omissions.push(Omission::NoTopic { pattern });
     }
     let skipped = Vec::from_iter(skipped.difference(&selected));
     if !skipped.is_empty() {
@@ -195,11 +217,12 @@ fn select(all: &[TopicListing], patterns: &[TopicPattern], allowed: Allowed<'_>)
 fn is_internal(TopicListing { name, internal, .. }: &TopicListing) -> bool {
     *internal
         || is_internal_topic(name)
-        || [CLUSTER_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, "_schemas"].contains(&name.as_str())
+        || [CLUSTER_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, REGISTRY_TOPIC].contains(&name.as_str())
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::omission::Allowed;
     use super::*;
 
     fn selected(patterns: &[&str]) -> Result<Vec<String>> {
@@ -207,16 +230,18 @@ mod tests {
     }
 
     fn selected_with(patterns: &[&str], allowed: Allowed<'_>) -> Result<Vec<String>> {
-        let all = ["orders", "orders-dlq", "__consumer_offsets", "_schemas", "__mine"];
+        let all = ["orders", "orders-dlq", "__consumer_offsets", "_schemas", "__mine", "_confluent-tier-state"];
         let all = all.map(|name| TopicListing { name: name.to_owned(), id: Uuid::default(), internal: false });
-        select(&all, &Vec::from_iter(patterns.iter().map(|it| it.parse().unwrap())), allowed)
+        let mut omissions = Vec::new();
+        let selected = select(&all, &Vec::from_iter(patterns.iter().map(|it| it.parse().unwrap())), &mut omissions)?;
+        allowed.require(&omissions).map(|()| selected)
     }
 
     #[test]
     fn patterns_match_entire_names_and_skip_internal_topics() {
-        assert_eq!(selected(&[".*", "orders"]).unwrap(), ["orders", "orders-dlq"]);
-        assert_eq!(selected(&["orders", "__mine"]).unwrap(), ["__mine", "orders"]);
-        assert!(matches!(selected(&["orders", "order"]), Err(CopyError::Incomplete(_))));
+        assert_eq!(selected(&[".*", "orders"]).unwrap(), ["__mine", "orders", "orders-dlq"]);
+        assert_eq!(selected(&["orders", "_confluent-tier-state"]).unwrap(), ["_confluent-tier-state", "orders"]);
+        assert!(matches!(selected(&["orders", "order"]), Err(CopyError::Incomplete { .. })));
         assert!(matches!(selected(&["__consumer_offsets"]), Err(CopyError::OnlyInternal { .. })));
     }
 

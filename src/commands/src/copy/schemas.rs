@@ -7,7 +7,8 @@ use super::catalog::{Catalog, DELETED, if_allowed, items};
 use super::error::{CopyError, Result};
 use super::fetch::Chunk;
 use super::lookups::CONCURRENT_REQUESTS;
-use super::omission::Allowed;
+use super::mask::may_be_long;
+use super::omission::{Allowed, Omission};
 use super::plan::Topic;
 use super::progress::note;
 use futures_util::{StreamExt, stream};
@@ -63,16 +64,24 @@ impl Schemas {
         Ok(Schemas { catalog, listing: Listing::NotRequested })
     }
 
-    pub(super) async fn add_topics(&mut self, topics: &[Topic], allowed: Allowed<'_>) -> Result<()> {
+    /// Adds the registry's settings and the subjects of these topics, or with `wants_all` every subject.
+    pub(super) async fn add_topics(&mut self, topics: &[Topic], wants_all: bool) -> Result<()> {
         let subjects = topics.iter().flat_map(|topic| Side::BOTH.map(|side| side.subject(&topic.name)));
-        self.catalog.add_subjects(&Vec::from_iter(subjects)).await?;
-        // `finish` would fail too, but only after all records are read.
-        self.catalog.omissions().into_iter().try_for_each(|it| allowed.require(it))
+        self.catalog.add_possible_subjects(&Vec::from_iter(subjects)).await?;
+        if wants_all {
+            self.catalog.add_all_subjects().await?;
+        }
+        self.catalog.add_contexts().await;
+        Ok(())
     }
 
-    pub(super) async fn finish(&mut self, allowed: Allowed<'_>) -> Result<()> {
+    /// `omissions` has those of the records.
+    pub(super) async fn finish(&mut self, mut omissions: Vec<Omission>, allowed: Allowed<'_>) -> Result<()> {
+        self.catalog.add_contexts().await;
+        omissions.extend(self.catalog.omissions());
+        allowed.accept(&omissions)?;
+        self.catalog.report_unused();
         // The schemas that fill gaps were not selected, so they come after the check.
-        self.catalog.omissions().into_iter().try_for_each(|it| allowed.accept(it))?;
         self.catalog.fill_gaps().await
     }
 
@@ -83,14 +92,16 @@ impl Schemas {
             chunk.for_each(|record| {
                 for side in Side::BOTH {
                     let Some(framing) = framing(side, &record.fields) else { continue };
-                    // A key of LongSerializer can start like a small id.
-                    let may_be_long = side == Side::Key && record.fields.key.is_some_and(|it| it.len() == 8);
+                    let is_long = side.of(&record.fields).is_some_and(|it| may_be_long(it, framing.prefix_bytes));
                     let (_, is_needed) =
                         found.entry((*index, side, framing.id)).or_insert((&chunk.partition.topic, false));
-                    *is_needed |= is_plausible(&framing) && !may_be_long;
+                    *is_needed |= is_plausible(&framing) && !is_long;
                 }
                 Ok(())
             })?;
+        }
+        for ((_, side, _), (topic, _)) in found.iter().filter(|(_, (_, is_needed))| *is_needed) {
+            self.catalog.mark_used(&side.subject(topic));
         }
         found.retain(|&(index, side, id), _| !topics[index].resolved.contains_key(&(side, id)));
         // Only one id of each subject is requested ahead, because binary data can look like thousands.

@@ -3,24 +3,46 @@
 use super::catalog::{Version, VersionKey};
 use super::directory::Directory;
 use super::error::Result;
-use super::groups::Groups;
+use super::groups::{Found, Groups};
+use super::omission::Missing;
 use super::options::{Options, Slice};
-use super::plan::Topic;
+use super::plan::{Partition, Topic};
+use super::registry_settings::RegistrySettings;
 use super::settings::{Original, Settings};
 use crate::doctor::text::{printable, printable_json};
 use ottla_seed_files::truncation::{FIRST_LINE, LAST_LINE, SIZE_PREFIX};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-pub(super) fn text(schema_entries: &str, topic_entries: &str, all_groups: &Groups) -> String {
+pub(super) fn text(schema_entries: &str, topic_entries: &str, found: &Found, registry: &RegistrySettings) -> String {
     let usage = "# Start a broker with it: ottla --ephemeral --seed seed.yaml";
-    format!("{FIRST_LINE}\n{usage}\n{schema_entries}topics:\n{topic_entries}{}{LAST_LINE}\n", groups(all_groups))
+    let (seeded, source) = (groups("groups", &found.seeded), source_of_cluster(found, registry));
+    format!("{FIRST_LINE}\n{usage}\n{schema_entries}topics:\n{topic_entries}{seeded}{source}{LAST_LINE}\n")
 }
 
-pub(crate) fn schemas(versions: &[(&VersionKey, &Version)], dir: &mut Directory) -> Result<String> {
+/// Formats what `ottla restore` needs to know about the original cluster.
+fn source_of_cluster(found: &Found, registry: &RegistrySettings) -> String {
+    let mut fields = format!("has_all_groups: {}\n", found.has_all);
+    fields += &groups("groups", &found.others);
+    fields += &groups("share_groups", &found.shared);
+    if !registry.by_scope.is_empty() {
+        fields += "registry:\n";
+        for (scope, config) in &registry.by_scope {
+            fields += &format!("  - {{scope: {}, config: {}}}\n", quoted(scope), yaml(&json!(config)));
+        }
+    }
+    let indented = String::from_iter(fields.lines().map(|line| format!("  {line}\n")));
+    format!("# Only `ottla restore` reads this.\nsource:\n{indented}")
+}
+
+pub(super) fn schemas(
+    versions: &[(&VersionKey, &Version)],
+    registry: &RegistrySettings,
+    dir: &mut Directory,
+) -> Result<String> {
     let mut out = String::from(if versions.is_empty() { "" } else { "schema_registry: true\nschemas:\n" });
     let mut files = BTreeMap::new();
-    for ((subject, number), Version { id, entry, references, is_deleted, compatibility }) in versions {
+    for ((subject, number), Version { id, entry, references, is_deleted }) in versions {
         let (text, schema_type) =
             (entry["schema"].as_str().unwrap_or_default(), entry["schemaType"].as_str().unwrap_or("AVRO"));
         let file: &mut String = files.entry((id, text)).or_default();
@@ -43,7 +65,7 @@ pub(crate) fn schemas(versions: &[(&VersionKey, &Version)], dir: &mut Directory)
             ("file", file.as_str().into()),
             ("guid", entry["guid"].clone()),
             ("deleted", is_deleted.then_some(true).into()),
-            ("compatibility", compatibility.as_deref().into()),
+            ("compatibility", registry.seeded_level(subject).into()),
             ("metadata", entry["metadata"].clone()),
             ("rule_set", entry["ruleSet"].clone()),
         ];
@@ -80,18 +102,26 @@ pub(super) fn topic(topic: &Topic, settings: &Settings, source: &str, files: &[S
     out + &list("records_file", files.iter().map(|it| quoted(it)))
 }
 
-/// Formats what `ottla restore` needs to know about the original topic.
-pub(super) fn source(topic: &Topic, options: &Options, is_masked: bool) -> String {
-    let is_sliced = !topic.settings.is_compacted();
-    let selections = [
-        ("--last", is_sliced && matches!(options.slice, Slice::Last(_))),
-        ("--since", is_sliced && matches!(options.slice, Slice::Since(_))),
-        ("--until", is_sliced && options.until.is_some()),
-        ("--partition", topic.partitions.iter().any(|it| !it.is_selected)),
+/// Returns the options that have left out records of a topic. Precondition: its records have not been moved.
+pub(super) fn partial(topic: &Topic, options: &Options) -> Vec<String> {
+    let any = |applies: fn(&Partition) -> bool| topic.partitions.iter().any(applies);
+    let start = match options.slice {
+        Slice::Last(_) if !topic.settings.is_compacted() => "--last".to_owned(),
+        Slice::Since(_) if !topic.settings.is_compacted() => "--since".to_owned(),
+        _ => format!("--allow-missing {}", Missing::DeletedRecords),
+    };
+    let causes = [
+        (start, any(|it| it.slice.start > it.log.start)),
+        ("--until".to_owned(), any(|it| it.until.is_some())),
+        ("--partition".to_owned(), any(|it| !it.is_selected)),
+        (format!("--allow-missing {}", Missing::OpenTransactions), any(|it| it.has_open_transaction)),
     ];
-    let selections = selections.into_iter().filter(|(_, applies)| *applies).map(|(name, _)| name.to_owned());
-    let omissions = options.allow_missing.iter().map(|it| format!("--allow-missing {}", it.name()));
-    let partial = Vec::from_iter(selections.chain(omissions));
+    causes.into_iter().filter(|(_, applies)| *applies).map(|(name, _)| name).collect()
+}
+
+/// Formats what `ottla restore` needs to know about the original topic. `has_accepted_ids` says that the user has
+/// named this topic's unknown schema ids in `--allow-missing`.
+pub(super) fn source(topic: &Topic, partial: &[String], is_masked: bool, has_accepted_ids: bool) -> String {
     let Original { config, inherited, omitted } = &topic.settings.original;
     let fields = [
         ("replicas", json!(topic.replicas), topic.replicas > 0),
@@ -100,6 +130,7 @@ pub(super) fn source(topic: &Topic, options: &Options, is_masked: bool) -> Strin
         ("omitted", json!(omitted), !omitted.is_empty()),
         ("masked", json!(true), is_masked),
         ("partial", json!(partial), !partial.is_empty()),
+        ("has_accepted_ids", json!(true), has_accepted_ids),
     ];
     let lines = fields.iter().filter(|(.., is_needed)| *is_needed);
     format!(
@@ -108,8 +139,8 @@ pub(super) fn source(topic: &Topic, options: &Options, is_masked: bool) -> Strin
     )
 }
 
-fn groups(groups: &Groups) -> String {
-    let mut out = String::from(if groups.is_empty() { "" } else { "groups:\n" });
+fn groups(field: &str, groups: &Groups) -> String {
+    let mut out = if groups.is_empty() { String::new() } else { format!("{field}:\n") };
     for (name, offsets) in groups {
         out += &format!("  - name: {}\n", quoted(name));
         out += &list(

@@ -4,7 +4,7 @@
 
 use ottla_client::Properties;
 use ottla_client::admin::configs::{Entry, Resource};
-use ottla_config::{Scope, TopicSettings, table, topic};
+use ottla_config::{Scope, TopicSettings, releases, table, topic};
 
 const POLICY: &str = "cleanup.policy";
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
@@ -31,6 +31,10 @@ const KEPT: [&str; 10] = [
 const NEEDED_DEFAULTS: [&str; 6] =
     [POLICY, TIMESTAMP_TYPE, "retention.ms", "retention.bytes", "delete.retention.ms", "min.compaction.lag.ms"];
 
+/// The first belongs to a seed that is being written, as throttled replicas belong to a reassignment. The others select
+/// message formats that a restore does not write, and Kafka 4 rejects them.
+static NOT_RESTORED: [&str; 3] = [table::SEEDING.name, "message.format.version", "message.downconversion.enable"];
+
 /// What `ottla restore` needs of a topic's settings.
 #[derive(Default)]
 pub(super) struct Original {
@@ -44,14 +48,13 @@ impl Original {
     fn of(resource: &Resource, entries: &[Entry]) -> Original {
         let mut original = Original::default();
         for Entry { name, value, source, .. } in entries {
-            // These belong to a reassignment, or to a seed that is being written.
-            if name.ends_with(".throttled.replicas") || name == table::SEEDING.name {
+            if name.ends_with(".throttled.replicas") || NOT_RESTORED.contains(&name.as_str()) {
                 continue;
             }
             let pair = value.clone().map(|value| (name.clone(), value));
             if *source != resource.dynamic_source() {
                 original.inherited.extend(pair.filter(|_| NEEDED_DEFAULTS.contains(&name.as_str())));
-            } else if table::find(Scope::Topic, name).is_some() {
+            } else if table::find(Scope::Topic, name).is_some() || releases::is_in_older_release(name) {
                 original.config.extend(pair);
             } else {
                 original.omitted.push(name.clone());

@@ -19,6 +19,7 @@ const WINDOW_MIN: i64 = 4;
 const WINDOW_GROWTH: i64 = 8;
 
 /// Returns the offset after each slice's last record before `time`, but at least that of its first other record.
+/// It is `None` if the slice has no other record.
 ///
 /// Timestamps need not ascend, and no index finds the last record before a time. So the rest of the slice is read.
 pub(crate) async fn ends_before(
@@ -26,14 +27,15 @@ pub(crate) async fn ends_before(
     partitions: &mut [&mut Partition],
     time: i64,
     grace: Option<Grace>,
-) -> Result<Vec<i64>> {
-    let mut ends = first_at(source, partitions, time).await?;
+) -> Result<Vec<Option<i64>>> {
+    let firsts = first_at(source, partitions, time).await?;
+    let mut ends = Vec::from_iter(firsts.iter().zip(&*partitions).map(|(at, it)| (*at < it.slice.end).then_some(*at)));
     let limits = match grace {
         Some(Grace(0)) => return Ok(ends),
         Some(Grace(ms)) => first_at(source, partitions, time.saturating_add(ms)).await?,
         None => partitions.iter().map(|it| it.slice.end).collect(),
     };
-    let mut ranges = Vec::from_iter(ends.iter().zip(limits).map(|(end, limit)| *end..limit.max(*end)));
+    let mut ranges = Vec::from_iter(firsts.iter().zip(limits).map(|(end, limit)| *end..limit.max(*end)));
     let offsets = ranges.iter().map(|it| it.end.abs_diff(it.start) as usize).fold(0, usize::saturating_add);
     if grace.is_none() && offsets > 0 {
         note(&format!(
@@ -44,7 +46,7 @@ pub(crate) async fn ends_before(
     }
     search(source, partitions, &mut ranges, i64::MAX, |index, record, _| {
         if record.timestamp < time {
-            ends[index] = record.offset + 1;
+            ends[index] = Some(record.offset + 1);
         }
     })
     .await?;

@@ -6,6 +6,7 @@ use super::fetch::Chunk;
 use super::limits::SEED_BYTES_MAX;
 use super::lookups::CONCURRENT_REQUESTS;
 use super::masking::Masking;
+use super::omission::Omission;
 use super::placement;
 use super::plan::{self, Topic};
 use super::progress::note;
@@ -14,6 +15,7 @@ use super::record::{RUN_BYTES, Record, Run};
 use super::schemas::{Schemas, TopicSchemas};
 use super::writer::{Output, TopicWriter};
 use crate::words::{bytes, some_of};
+use std::collections::BTreeSet;
 use std::mem;
 
 /// Returns the writer of each topic, with its schemas if the search needs them. The slices are final afterwards.
@@ -27,6 +29,7 @@ pub(super) async fn run(
     let keeps_schemas = masking.as_ref().is_some_and(|it| it.needs_search());
     let mut writers = Vec::from_iter(topics.iter().map(|topic| TopicWriter::new(output, topic)));
     let mut known = Vec::from_iter(topics.iter().map(|_| TopicSchemas::default()));
+    let names = Vec::from_iter(topics.iter().map(|it| it.name.clone()));
     let (mut cursors, mut topic_of, mut unfinished) = (Vec::new(), Vec::new(), vec![0_usize; topics.len()]);
     for (index, topic) in topics.iter_mut().enumerate() {
         for partition in topic.partitions.iter_mut().filter(|it| !it.slice.is_empty()) {
@@ -42,6 +45,7 @@ pub(super) async fn run(
         for group in chunks.chunks(CONCURRENT_REQUESTS) {
             if let Some(schemas) = &mut schemas {
                 schemas.resolve(&mut known, group).await?;
+                source.allowed.require(&schemas.catalog.omissions())?;
             }
             write(group, &known, masking.as_deref_mut(), &mut writers, output)?;
             for &(topic, ref chunk) in group {
@@ -54,6 +58,13 @@ pub(super) async fn run(
                     .offsets_done
                     .update(|done| done.saturating_add(chunk.offsets.end.abs_diff(chunk.offsets.start)));
             }
+        }
+        if schemas.is_none() {
+            // This would fail the copy at its end too, which can be much later.
+            let read = BTreeSet::from_iter(chunks.iter().map(|(topic, _)| *topic));
+            let with_ids = read.into_iter().filter(|topic| writers[*topic].written.without_schema > 0);
+            let omissions = with_ids.map(|topic| Omission::NoRegistry { topic: names[topic].clone() });
+            source.allowed.require(&Vec::from_iter(omissions))?;
         }
         let done = progress.offsets_done.get();
         progress.offsets_total.set(done.saturating_add(reader.offsets_left()));

@@ -11,6 +11,7 @@ use super::groups::Groups;
 use super::limits::{FILE_BYTES_MAX, SEED_BYTES_MAX};
 use super::line::{self, Line, POSITION_BYTES_MAX};
 use super::mask::{may_be_long, partition_keys};
+use super::omission::UNKNOWN_IDS_MAX;
 use super::options::Repartition;
 use super::placement::Placement;
 use super::plan::Topic;
@@ -21,7 +22,8 @@ use super::schemas::is_plausible;
 use super::spool::Spool;
 use crate::words::counted;
 use ottla_client::Error;
-use ottla_record::schema_id::Side;
+use ottla_record::schema_id::{SchemaId, Side};
+use std::collections::BTreeSet;
 
 /// The state that all topics share.
 pub(super) struct Output {
@@ -44,7 +46,7 @@ pub(super) struct TopicWriter {
     files: Files,
     pub placement: Placement,
     sources: Sources,
-    written: Written,
+    pub written: Written,
 }
 
 #[derive(Default)]
@@ -54,8 +56,10 @@ pub(super) struct Written {
     pub record_bytes_max: usize,
     /// The number of records that seem to have a schema which is not in the copy.
     pub without_schema: usize,
-    /// The number of other unmasked records whose key seems so, but may be from `LongSerializer`.
-    pub long_keys: usize,
+    /// Their ids, up to one more than [`UNKNOWN_IDS_MAX`].
+    pub unknown_ids: BTreeSet<SchemaId>,
+    /// Whether an unmasked key, and whether a value, seems so but may be from `LongSerializer`.
+    pub has_longs: [bool; 2],
     /// The number of records with a header name that is not UTF-8.
     altered: usize,
 }
@@ -77,12 +81,22 @@ impl TopicWriter {
         record: &Record<'_>,
         masked: Option<&MaskedRecord<'_>>,
     ) -> Result<()> {
-        let [of_key, of_value] = Side::BOTH.map(|side| record.unknown_schema(side).filter(is_plausible));
-        let is_long = of_key.zip(record.payloads[0]).is_some_and(|(it, key)| may_be_long(key, it.prefix_bytes));
-        let is_schema_missing = of_value.is_some() || (of_key.is_some() && !is_long);
+        let mut is_schema_missing = false;
+        for (side, payload) in Side::BOTH.into_iter().zip(record.payloads) {
+            let Some((framing, bytes)) = record.unknown_schema(side).filter(is_plausible).zip(payload) else {
+                continue;
+            };
+            if may_be_long(bytes, framing.prefix_bytes) {
+                self.written.has_longs[side as usize] |= masked.is_none();
+                continue;
+            }
+            is_schema_missing = true;
+            if self.written.unknown_ids.len() <= UNKNOWN_IDS_MAX {
+                self.written.unknown_ids.insert(framing.id);
+            }
+        }
         let Record { payloads, headers, .. } = *masked.map_or(record, |it| &it.record);
         self.written.without_schema += usize::from(is_schema_missing);
-        self.written.long_keys += usize::from(is_long && masked.is_none());
         self.written.altered += usize::from(headers.iter().any(|(key, _)| str::from_utf8(key).is_err()));
         let line = Line { timestamp: record.timestamp, timestamp_type: record.timestamp_type, payloads, headers };
         let bytes = line.seed_bytes();

@@ -1,6 +1,8 @@
 //! Reads the directory that `ottla copy` wrote, with the reader of seeds. Its functions block on the disk.
 
 use super::error::Result;
+use crate::copy::MASKING_FILE;
+use crate::copy::registry_settings::{Config, LEVEL};
 use ottla_base::ids::Uuid;
 use ottla_client::{Committed, Properties};
 use ottla_config::TopicSettings;
@@ -21,9 +23,21 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 type Loaded<T> = std::result::Result<T, LoadError>;
 
+/// An earlier release has listed these under `partial`, although they leave out no record.
+const COMPLETE_DESPITE: [&str; 3] = ["--allow-missing groups", "--allow-missing schemas", "--allow-missing keys"];
+
 pub(super) struct Backup {
     pub topics: Vec<Arc<Topic>>,
     pub schemas: Vec<Schema>,
+    /// The settings of the source's registry, by subject or context.
+    pub registry: BTreeMap<String, Config>,
+    pub has_all_groups: bool,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Group {
+    pub name: String,
+    pub is_share: bool,
 }
 
 pub(super) struct Topic {
@@ -37,7 +51,7 @@ pub(super) struct Topic {
     pub files: Vec<PathBuf>,
     pub record_count: Option<usize>,
     /// The offsets of the source, by group and partition.
-    pub groups: BTreeMap<String, BTreeMap<usize, Committed>>,
+    pub groups: BTreeMap<Group, BTreeMap<usize, Committed>>,
     offsets: KeptOffsets,
 }
 
@@ -45,8 +59,10 @@ pub(super) struct Topic {
 #[derive(Default)]
 pub(super) struct Source {
     pub replicas: Option<i16>,
-    /// The topic's own settings, unless they could not be read.
+    /// The topic's own settings, if the copy has them.
     pub config: Option<Properties>,
+    /// Whether the copy's user could not read them, so that even the seed's `cleanup.policy` is assumed.
+    pub is_assumed: bool,
     /// The brokers' defaults for the settings that decide which records stay.
     pub inherited: Properties,
     /// The names of the settings that Ottla does not know.
@@ -54,8 +70,11 @@ pub(super) struct Source {
     pub is_masked: bool,
     /// The options that may have left out records.
     pub partial: Vec<String>,
+    /// Whether the copy's user has accepted the ids in its records that the source's registry did not have.
+    pub has_accepted_ids: bool,
 }
 
+#[derive(Default)]
 pub(super) struct Schema {
     pub subject: String,
     pub version: i32,
@@ -65,6 +84,9 @@ pub(super) struct Schema {
     pub text: String,
     /// Each has a name, and the index of an earlier schema.
     pub references: Vec<(String, usize)>,
+    pub is_deleted: bool,
+    pub metadata: Option<serde_json::Value>,
+    pub rule_set: Option<serde_json::Value>,
 }
 
 /// A record of the copy.
@@ -109,12 +131,24 @@ impl Backup {
         let root = root.fields("a seed", &fields::OF_SEED)?;
         root.required("topics")?;
         let mut topics = root.items("topics")?.iter().map(|it| topic(it, dir)).collect::<Loaded<Vec<_>>>()?;
-        root.items("groups")?.iter().try_for_each(|group| add_group(group, &mut topics))?;
+        let names = ["has_all_groups", "groups", "share_groups", "registry"];
+        let source = root.get("source").map(|it| it.fields("source", &names)).transpose()?;
+        let indexes = BTreeMap::from_iter(topics.iter().enumerate().map(|(index, it)| (it.name.clone(), index)));
+        let lists = [(Some(root), "groups", false), (source, "groups", false), (source, "share_groups", true)];
+        for (parent, name, is_share) in lists {
+            let groups = parent.map_or(Ok(&[][..]), |it| it.items(name))?;
+            groups.iter().try_for_each(|group| add_group(group, is_share, &indexes, &mut topics))?;
+        }
         let mut schemas = Vec::new();
         for value in root.items("schemas")? {
             schemas.push(schema(value, dir, &schemas)?);
         }
-        Ok(Backup { topics: topics.into_iter().map(Arc::new).collect(), schemas })
+        Ok(Backup {
+            topics: topics.into_iter().map(Arc::new).collect(),
+            schemas,
+            registry: registry(root, source)?,
+            has_all_groups: source.map_or(Ok(false), |it| it.flag("has_all_groups"))?,
+        })
     }
 }
 
@@ -165,7 +199,7 @@ fn topic(value: &Value<'_>, dir: &Path) -> Loaded<Topic> {
         place: topic.place.to_string(),
         partitions: partitions as usize,
         seed_config: settings(topic, "config")?.unwrap_or_default(),
-        source: topic.get("source").map(source).transpose()?.unwrap_or_default(),
+        source: topic.get("source").map_or_else(|| Ok(unknown_source(dir)), source)?,
         files: files.collect::<Loaded<_>>()?,
         record_count: topic.get("record_count").map(|it| it.number("record_count", 0, usize::MAX)).transpose()?,
         groups: BTreeMap::new(),
@@ -173,16 +207,24 @@ fn topic(value: &Value<'_>, dir: &Path) -> Loaded<Topic> {
     })
 }
 
+/// Such a copy does not say which of its topics are masked, so any of them may be.
+fn unknown_source(dir: &Path) -> Source {
+    Source { is_masked: dir.join(MASKING_FILE).exists(), ..Source::default() }
+}
+
 fn source(value: &Value<'_>) -> Loaded<Source> {
-    let source = value.fields("source", &["replicas", "config", "inherited", "omitted", "masked", "partial"])?;
+    let names = ["replicas", "config", "inherited", "omitted", "masked", "partial", "has_accepted_ids"];
+    let source = value.fields("source", &names)?;
     let texts = |name| source.items(name)?.iter().map(|it| Ok(it.text(name)?.to_owned())).collect::<Loaded<Vec<_>>>();
     Ok(Source {
         replicas: source.get("replicas").map(|it| it.number("replicas", 1, i16::MAX)).transpose()?,
         config: settings(source, "config")?,
+        is_assumed: source.get("config").is_none(),
         inherited: settings(source, "inherited")?.unwrap_or_default(),
         omitted: texts("omitted")?,
         is_masked: source.flag("masked")?,
-        partial: texts("partial")?,
+        partial: texts("partial")?.into_iter().filter(|it| !COMPLETE_DESPITE.contains(&it.as_str())).collect(),
+        has_accepted_ids: source.flag("has_accepted_ids")?,
     })
 }
 
@@ -192,20 +234,24 @@ fn settings(parent: Fields<'_>, name: &str) -> Loaded<Option<Properties>> {
     entries.collect::<Loaded<_>>().map(Some)
 }
 
-fn add_group(value: &Value<'_>, topics: &mut [Topic]) -> Loaded<()> {
+/// `indexes` has the position of each name in `topics`.
+fn add_group(value: &Value<'_>, is_share: bool, indexes: &BTreeMap<String, usize>, topics: &mut [Topic]) -> Loaded<()> {
     let group = value.fields("a group", &fields::OF_GROUP)?;
     for value in group.items("offsets")? {
         let entry = value.fields("a group's offset", &fields::OF_GROUP_OFFSET)?;
-        let named = entry.required("topic")?;
-        let topic = topics.iter_mut().find(|it| Some(it.name.as_str()) == named.scalar());
-        let topic = topic.ok_or_else(|| named.invalid("topic", "a topic of this seed"))?;
+        // The user may have removed a topic from the copy.
+        let Some(topic) = indexes.get(&required_text(entry, "topic")?).map(|at| &mut topics[*at]) else { continue };
         let partition = entry.required("partition")?.number("partition", 0, topic.partitions - 1)?;
         let committed = Committed {
             offset: entry.required("offset")?.number("offset", 0, i64::MAX)?,
             leader_epoch: -1,
             metadata: entry.get("metadata").map_or(Ok(""), |it| it.text("metadata"))?.to_owned(),
         };
-        topic.groups.entry(required_text(group, "name")?).or_default().insert(partition, committed);
+        topic
+            .groups
+            .entry(Group { name: required_text(group, "name")?, is_share })
+            .or_default()
+            .insert(partition, committed);
     }
     Ok(())
 }
@@ -229,7 +275,30 @@ fn schema(value: &Value<'_>, dir: &Path, earlier: &[Schema]) -> Loaded<Schema> {
         schema_type: required_text(schema, "type")?,
         text: text::read(&dir.join(required_text(schema, "file")?), Some(schema.place))?.text,
         references,
+        is_deleted: schema.flag("deleted")?,
+        metadata: schema.object("metadata")?.map(Into::into),
+        rule_set: schema.object("rule_set")?.map(Into::into),
     })
+}
+
+/// Without `source`, the copy has only the levels of its subjects.
+fn registry(root: Fields<'_>, source: Option<Fields<'_>>) -> Loaded<BTreeMap<String, Config>> {
+    let mut all = BTreeMap::new();
+    if let Some(source) = source {
+        for value in source.items("registry")? {
+            let entry = value.fields("the settings of a registry", &["scope", "config"])?;
+            all.insert(required_text(entry, "scope")?, entry.object("config")?.unwrap_or_default());
+        }
+        return Ok(all);
+    }
+    for value in root.items("schemas")? {
+        let schema = value.fields("a schema", &fields::OF_SCHEMA)?;
+        if let Some(level) = schema.get("compatibility") {
+            let config = Config::from_iter([(LEVEL.to_owned(), level.text("compatibility")?.into())]);
+            all.insert(required_text(schema, "subject")?, config);
+        }
+    }
+    Ok(all)
 }
 
 fn required_text(parent: Fields<'_>, name: &str) -> Loaded<String> {

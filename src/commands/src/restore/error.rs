@@ -12,27 +12,103 @@ pub(super) type Result<T> = std::result::Result<T, RestoreError>;
 const ELSEWHERE: &str = "Restore under another name with --as, or only other topics with --topic. To replace it, stop \
                          its producers and delete it";
 
+const OTHER_REGISTRY: &str = "Check --schema-registry, or use an empty registry. If no record has that schema, \
+                              add --no-schemas to import nothing";
+
 #[derive(Debug)]
 pub(super) enum RestoreError {
     Client(Error),
     Load(Box<LoadError>),
-    Denied { operation: &'static str, resource: String },
-    NoMatch { pattern: String, names: Vec<String> },
-    SeveralForOneName { count: usize },
-    Masked { topic: String },
-    InvalidSetting { topic: String, why: String },
-    Expired { topic: String, retention_ms: i64, age_ms: i64 },
-    TooLarge { topic: String, retention_bytes: i64, partition_bytes: u64 },
-    Partitions { topic: String, found: usize, wanted: usize },
-    FewReplicas { topic: String, found: usize, wanted: usize },
-    OtherRestore { topic: String },
-    OtherRecords { partition: TopicPartition },
-    Restamped { topic: String },
-    Truncated { partition: TopicPartition },
-    FilesChanged { topic: String },
-    Rejected { topic: String, cause: Error },
-    Replicas { topic: String, cause: Error },
-    LiveGroup { group: String },
+    Denied {
+        operation: &'static str,
+        resource: String,
+    },
+    NoMatch {
+        pattern: String,
+        names: Vec<String>,
+    },
+    SeveralForOneName {
+        count: usize,
+    },
+    Masked {
+        topic: String,
+    },
+    InvalidSetting {
+        topic: String,
+        why: String,
+    },
+    AssumedSettings {
+        topic: String,
+    },
+    /// Each has a key, the target's value and the copy's.
+    Conflicts {
+        topic: String,
+        conflicts: Vec<[String; 3]>,
+    },
+    Forgotten {
+        topic: String,
+        forgotten: Vec<&'static str>,
+    },
+    Expired {
+        topic: String,
+        retention_ms: i64,
+        age_ms: i64,
+    },
+    TooLarge {
+        topic: String,
+        retention_bytes: i64,
+        partition_bytes: u64,
+    },
+    Partitions {
+        topic: String,
+        found: usize,
+        wanted: usize,
+    },
+    FewReplicas {
+        topic: String,
+        found: usize,
+        wanted: usize,
+    },
+    OtherRestore {
+        topic: String,
+    },
+    OtherRecords {
+        partition: TopicPartition,
+    },
+    Restamped {
+        topic: String,
+    },
+    Truncated {
+        partition: TopicPartition,
+    },
+    FilesChanged {
+        topic: String,
+    },
+    Rejected {
+        topic: String,
+        cause: Error,
+    },
+    RejectedHold {
+        topic: String,
+        cause: Error,
+    },
+    Replicas {
+        topic: String,
+        cause: Error,
+    },
+    LiveGroups {
+        groups: Vec<String>,
+    },
+    DeniedGroup {
+        group: String,
+    },
+    GroupType {
+        group: String,
+        is_share: bool,
+    },
+    NoShareGroups {
+        group: String,
+    },
     Schema(SchemaError),
 }
 
@@ -42,6 +118,10 @@ pub(super) enum SchemaError {
     NotCopied { topic: String, records: usize },
     Missing { id: String, subject: String },
     Differs { id: String, subject: String },
+    NotImported,
+    OtherId { id: i32, subject: String },
+    OtherVersion { subject: String, version: i32 },
+    Refused { scope: String, why: String },
 }
 
 impl RestoreError {
@@ -98,6 +178,30 @@ impl fmt::Display for RestoreError {
             Self::InvalidSetting { topic, why } => {
                 write!(f, "A setting of topic {topic} is invalid: {why}. Set it with --config")
             }
+            Self::AssumedSettings { topic } => write!(
+                f,
+                "The copy is missing the settings of topic {topic}, so it is unknown whether it was compacted. Add \
+                 --config cleanup.policy=compact or cleanup.policy=delete, and its other settings. To keep all its \
+                 records forever, add --allow missing-settings"
+            ),
+            Self::Conflicts { topic, conflicts } => {
+                let list = |at: usize| Vec::from_iter(conflicts.iter().map(|it| format!("{}={}", it[0], it[at])));
+                write!(
+                    f,
+                    "Topic {topic} exists with {}, but the copy has {}. Choose a value with --config, or keep the \
+                     topic's with --delete-config {}",
+                    list(1).join(" and "),
+                    list(2).join(" and "),
+                    conflicts[0][0]
+                )
+            }
+            Self::Forgotten { topic, forgotten } => write!(
+                f,
+                "Topic {topic} had its own {}, which an interrupted restore has replaced. That run has printed the \
+                 value. Restore this topic alone, with --config {}=VALUE",
+                forgotten.join(" and "),
+                forgotten.join("=VALUE --config ")
+            ),
             Self::Expired { topic, retention_ms, age_ms } => write!(
                 f,
                 "The oldest record for topic {topic} is {} old, so retention.ms={retention_ms} would delete records \
@@ -153,13 +257,35 @@ impl fmt::Display for RestoreError {
                 "The cluster rejects the settings of topic {topic}: {}. Change them with --config or --delete-config",
                 with_causes(cause)
             ),
+            Self::RejectedHold { topic, cause } => write!(
+                f,
+                "The cluster rejects the settings that topic {topic} needs while it is written: {}. Its operator must \
+                 allow unlimited retention and timestamps, and in a compacted topic an unlimited compaction lag",
+                with_causes(cause)
+            ),
             Self::Replicas { topic, cause } => {
                 write!(f, "Cannot create topic {topic}: {}. Add --replication-factor", with_causes(cause))
             }
-            Self::LiveGroup { group } => write!(
+            Self::LiveGroups { groups } => write!(
                 f,
-                "Group {group} has active members, so its offsets cannot be set. Stop its consumers and run the \
-                 command again, or add --no-groups"
+                "Group {} has active members, so its offsets cannot be set. Stop its consumers and run the command \
+                 again, or add --no-groups",
+                some_of(groups)
+            ),
+            Self::DeniedGroup { group } => write!(
+                f,
+                "The permission READ on group {group} is missing, so its offsets cannot be set. Grant it with \
+                 kafka-acls, or add --no-groups"
+            ),
+            Self::GroupType { group, is_share } => write!(
+                f,
+                "Group {group} is a share group only in {}, so its offsets cannot be set. Delete it, or add --no-groups",
+                if *is_share { "the copy" } else { "this cluster" }
+            ),
+            Self::NoShareGroups { group } => write!(
+                f,
+                "The copy has the share group {group}, but this cluster does not support share groups. Enable them \
+                 with kafka-features, or add --allow missing-share-groups"
             ),
             Self::Schema(error) => write!(f, "{error}"),
         }
@@ -171,8 +297,8 @@ impl fmt::Display for SchemaError {
         match self {
             Self::NoRegistry { topic } => write!(
                 f,
-                "The records of topic {topic} have schema ids. Add --schema-registry URL to check that they mean the \
-                 same in this cluster, or add --allow unchecked-schemas"
+                "The records of topic {topic} have schema ids. Add --schema-registry URL to import or check their \
+                 schemas, or add --allow unchecked-schemas"
             ),
             Self::NotCopied { topic, records } => write!(
                 f,
@@ -184,8 +310,28 @@ impl fmt::Display for SchemaError {
             Self::Missing { id, subject } => write!(
                 f,
                 "The schema registry has no schema {id}, which the records use for subject {subject}. Check \
-                 --schema-registry, or import the list schemas of the copy's seed.yaml: restart one Ottla broker with a \
-                 --seed that has only that list, or register each with its id in the registry's IMPORT mode"
+                 --schema-registry, and omit --no-schemas. If the id is a GUID, this registry may compute another one"
+            ),
+            Self::NotImported => write!(
+                f,
+                "The copy has schemas or settings of a schema registry. Add --schema-registry URL to import them, or \
+                 add --no-schemas"
+            ),
+            Self::OtherId { id, subject } => write!(
+                f,
+                "Schema {id} of the registry differs from that of subject {subject} in the copy, so that one cannot be \
+                 imported. {OTHER_REGISTRY}"
+            ),
+            Self::OtherVersion { subject, version } => write!(
+                f,
+                "Version {version} of subject {subject} has another id in the registry than in the copy, so it cannot \
+                 be imported. {OTHER_REGISTRY}"
+            ),
+            Self::Refused { scope, why } => write!(
+                f,
+                "Cannot import the schemas of {scope}. {why}. Use a registry user who may change modes and settings. \
+                 Or have its operator send PUT /mode?force=true with {{\"mode\":\"IMPORT\"}}, run this command again, \
+                 and set READWRITE afterwards. To import nothing, add --no-schemas"
             ),
             Self::Differs { id, subject } => write!(
                 f,

@@ -1,8 +1,9 @@
 //! `ottla restore`: writes a copy into a running cluster. It uses Kafka's public APIs, so it works on Kafka too.
 //!
 //! `backup` reads the copy, and `scan` validates and summarises the records of each topic. Then `target`, `settings`,
-//! `groups` and `schemas` check the cluster. Only after all that, `target` puts each topic on hold, `write` sends its
-//! records through a `log`, the groups' offsets are committed, and `target` gives the topic its final settings.
+//! `groups` and `schemas` check the cluster and its `registry`. Only after all that, `import` adds the missing schemas,
+//! `target` puts each topic on `hold`, `write` sends its records through a `log`, the groups' offsets are committed, and
+//! `target` gives the topic its final settings.
 //! One task sends all requests, and blocking threads read the files.
 //!
 //! Invariants
@@ -13,9 +14,12 @@
 mod backup;
 mod error;
 mod groups;
+mod hold;
+mod import;
 mod log;
 mod lost_keys;
 mod options;
+mod registry;
 mod scan;
 mod schemas;
 mod settings;
@@ -33,12 +37,14 @@ use crate::words::{bytes, counted, some_of, time};
 use backup::{Backup, Topic};
 use chrono::Utc;
 use error::{RestoreError, Result};
+use hold::Hold;
 use ottla_client::{Client, Error, Properties};
 use ottla_kafka_tools::outln;
 use ottla_net::time::Instant;
 use scan::Summary;
-use settings::Settings;
+use settings::{POLICY, Settings};
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -56,6 +62,9 @@ pub fn run(options: &Options) -> ExitCode {
         };
         progress::clear_line();
         let state = match progress.writing_since.get() {
+            None if progress.has_changed_registry.get() => {
+                "The registry has a part of the import, and no topic was changed"
+            }
             None => "Nothing was changed",
             Some(_) => {
                 "An unfinished topic has no retention or compaction, until this command completes or you delete it"
@@ -68,6 +77,7 @@ pub fn run(options: &Options) -> ExitCode {
 #[derive(Default)]
 struct Progress {
     scanned_records: Arc<AtomicU64>,
+    has_changed_registry: Cell<bool>,
     writing_since: Cell<Option<Instant>>,
     total_records: Cell<i64>,
     written: write::Totals,
@@ -95,28 +105,42 @@ async fn restore(options: &Options, progress: &Progress) -> Result<()> {
         let settings = Settings::of(&topic, &options.config, &options.deleted_config)?;
         let (backup, read, scanned) = (Arc::clone(&backup), Arc::clone(&topic), Arc::clone(&progress.scanned_records));
         let until = options.until_ms();
-        let summary = in_thread(move || scan::scan(&read, &backup.schemas, until, &scanned)).await?;
+        let mut summary = in_thread(move || scan::scan(&read, &backup.schemas, until, &scanned)).await?;
+        let skips_shared = options.allow.contains(&Allow::MissingShareGroups);
+        summary.groups.retain(|group, _| options.restores_groups && !(group.is_share && skips_shared));
         let name = options.new_name.clone().unwrap_or_else(|| topic.name.clone());
-        let target = Target { name, topic, summary, settings, state: State::Missing, replicas: None };
-        targets.extend(unless_restored(&client, target).await?);
+        let (state, replicas, current) = (State::Missing, None, Vec::new());
+        let mut target = Target { name, topic, summary, settings, state, replicas, current };
+        inspect(&client, &mut target, options).await?;
+        targets.push(target);
     }
-    if !options.allow.contains(&Allow::Expiry) {
-        let now_ms = Utc::now().timestamp_millis();
-        targets.iter().try_for_each(|it| it.settings.check_retention(&it.name, &it.summary, now_ms))?;
-    }
+    let schemas = schemas::plan(options, &properties, &backup, &targets).await?;
+    targets.retain(|it| it.state != State::Complete);
+    let mut accepted = BTreeSet::new();
     for target in &targets {
-        target.validate(&client, options.replication_factor).await?;
+        target.check_permissions(&client).await?;
+        target.validate(&client, options.replication_factor, &mut accepted).await?;
     }
-    schemas::check(options, &properties, &backup.schemas, &targets).await?;
-    if options.restores_groups {
-        groups::check(&client, &targets).await?;
-    }
+    groups::check(&client, &targets).await?;
     for target in &targets {
         explain(target, options).await?;
     }
+    if options.restores_groups && !backup.has_all_groups && !targets.is_empty() {
+        note(
+            "The copy may be missing groups, because it is masked, an earlier release made it, or its user could not \
+             list all of them. A group without offsets starts where its auto.offset.reset says.",
+        );
+    }
     // All this can take minutes, in which a producer or another run may have written to a topic.
-    for target in std::mem::take(&mut targets) {
-        targets.extend(unless_restored(&client, target).await?);
+    for target in &mut targets {
+        inspect(&client, target, options).await?;
+    }
+    targets.retain(|it| it.state != State::Complete);
+    if let Some(schemas) = schemas
+        && let count @ 1.. = schemas.run(&progress.has_changed_registry).await?
+    {
+        progress::clear_line();
+        outln!("Imported {}.", counted(count, "schema version"));
     }
     if targets.is_empty() {
         return Ok(());
@@ -139,7 +163,7 @@ async fn restore(options: &Options, progress: &Progress) -> Result<()> {
     for target in &mut targets {
         target.verify(&client).await?;
     }
-    let groups = if options.restores_groups { groups::commit(&client, &targets).await? } else { 0 };
+    let groups = groups::commit(&client, &targets).await?;
     for (target, release) in targets.iter().zip(releases) {
         target.release(&client, &release).await?;
         if let Some(time_ms) = target.settings.first_expiry_ms(&target.summary) {
@@ -158,17 +182,23 @@ async fn restore(options: &Options, progress: &Progress) -> Result<()> {
     Ok(())
 }
 
-async fn unless_restored(client: &Client, mut target: Target) -> Result<Option<Target>> {
+/// Updates a topic's state, and checks the settings that it would get.
+async fn inspect(client: &Client, target: &mut Target, options: &Options) -> Result<()> {
     target.inspect(client).await?;
-    if target.state != State::Complete {
-        return Ok(Some(target));
+    let Target { name, topic, summary, settings, .. } = &*target;
+    if target.state == State::Complete {
+        progress::clear_line();
+        outln!("Topic {} is already restored, so its settings and group offsets were not changed.", printable(name));
+        return Ok(());
     }
-    progress::clear_line();
-    outln!(
-        "Topic {} is already restored, so its settings and group offsets were not changed.",
-        printable(&target.name)
-    );
-    Ok(None)
+    let is_assumed = topic.source.is_assumed && !settings.own().contains_key(POLICY);
+    if is_assumed && !options.allow.contains(&Allow::MissingSettings) {
+        return Err(RestoreError::AssumedSettings { topic: topic.name.clone() });
+    }
+    match options.allow.contains(&Allow::Expiry) {
+        true => Ok(()),
+        false => settings.check_retention(name, summary, Utc::now().timestamp_millis()),
+    }
 }
 
 fn select(backup: &Backup, options: &Options) -> Result<Vec<Arc<Topic>>> {
@@ -210,14 +240,22 @@ async fn explain(target: &Target, options: &Options) -> Result<()> {
     if source.config.is_none() {
         note(&format!(
             "The copy is missing the original settings of topic {name}, because an earlier release made it, or a user \
-             without DESCRIBE_CONFIGS. The topic gets those in seed.yaml, so its records never expire and are not \
-             compacted. Change that with --config, or later with kafka-configs."
+             without DESCRIBE_CONFIGS. Unless the topic or --config has others, it gets those in seed.yaml, with which \
+             its records never expire and are not compacted."
         ));
     }
     if source.replicas.is_none() && options.replication_factor.is_none() && target.state == State::Missing {
         note(&format!(
             "The copy is missing the replication factor of topic {name}, so it gets the cluster's default. To choose \
              another, add --replication-factor."
+        ));
+    }
+    let replaced = Hold::of(&target.settings, &target.summary).replaced;
+    if !replaced.is_empty() {
+        note(&format!(
+            "Topic {} gets its own settings back at the end. If this run is interrupted, the next one needs --config {}.",
+            target.name,
+            replaced.join(" --config ")
         ));
     }
     if !source.omitted.is_empty() {

@@ -21,6 +21,7 @@ pub struct Options {
     pub deleted_config: Vec<String>,
     pub replication_factor: Option<i16>,
     pub restores_groups: bool,
+    pub imports_schemas: bool,
     pub allow: Vec<Allow>,
 }
 
@@ -35,6 +36,8 @@ impl Options {
 pub enum Allow {
     Expiry,
     Masked,
+    MissingSettings,
+    MissingShareGroups,
     UncheckedSchemas,
 }
 
@@ -45,8 +48,10 @@ impl FromStr for Allow {
         match text {
             "expiry" => Ok(Allow::Expiry),
             "masked" => Ok(Allow::Masked),
+            "missing-settings" => Ok(Allow::MissingSettings),
+            "missing-share-groups" => Ok(Allow::MissingShareGroups),
             "unchecked-schemas" => Ok(Allow::UncheckedSchemas),
-            _ => Err("expected expiry, masked or unchecked-schemas"),
+            _ => Err("expected expiry, masked, missing-settings, missing-share-groups or unchecked-schemas"),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Reads all records of a topic before anything is written, and keeps what the checks and the writing need of them.
 
-use super::backup::{Record, Schema, Topic};
+use super::backup::{Group, Record, Schema, Topic};
 use super::error::Result;
 use crate::copy::is_plausible;
 use ottla_client::Committed;
@@ -27,12 +27,13 @@ pub(super) struct Summary {
     /// The number of records that `--until` leaves out.
     pub later_records: usize,
     pub oldest_timestamp: Option<i64>,
+    pub has_keyless: bool,
     /// An upper bound for a batch with one record.
     pub record_bytes_max: usize,
     /// The runs of files that share no partition with each other.
     pub runs: Vec<Range<usize>>,
     /// The offsets in the restored topic, by group and partition.
-    pub groups: BTreeMap<String, BTreeMap<usize, Committed>>,
+    pub groups: BTreeMap<Group, BTreeMap<usize, Committed>>,
     /// The ids of the copy's schemas that occur.
     pub schema_ids: BTreeSet<(Side, SchemaId)>,
     /// The number of records that seem to have the id of another schema.
@@ -68,6 +69,7 @@ impl Summary {
         partition.records += 1;
         partition.hash = record.hash(partition.hash, buffer);
         partition.bytes += (FRAMING_BYTES + payload_bytes + header_bytes) as u64;
+        self.has_keyless |= record.entry.key.is_none();
         self.record_bytes_max = self.record_bytes_max.max(bytes_at_most(record.entry));
         if record.timestamp >= 0 && self.oldest_timestamp.is_none_or(|oldest| record.timestamp < oldest) {
             self.oldest_timestamp = Some(record.timestamp);

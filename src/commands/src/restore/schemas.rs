@@ -1,106 +1,124 @@
-//! Checks that the schema ids in the records mean the same in the target's registry. It only reads.
+//! Selects the schemas that the restored topics need, and checks that the ids in their records mean the same in the
+//! target's registry.
 
-use super::backup::Schema;
+use super::backup::{Backup, Schema};
 use super::error::{Result, SchemaError};
+use super::import::Import;
 use super::options::{Allow, Options};
-use super::target::Target;
-use ottla_client::{Error, Properties};
-use ottla_kafka_tools::console::schemas::registry::{Registry, in_context_of};
+use super::registry::{CONCURRENT_REQUESTS, Registry};
+use super::target::{State, Target};
+use crate::copy::registry_settings::{DEFAULT_LEVEL, LEVEL, is_context};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use ottla_client::Properties;
+use ottla_kafka_tools::console::schemas::registry::in_context_of;
 use ottla_record::schema_id::{SchemaId, Side};
-use serde_json::Value;
-use std::collections::BTreeSet;
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) async fn check(
+/// What remains to be done in the registry.
+pub(super) struct Plan<'a> {
+    registry: Registry<'a>,
+    import: Import,
+    /// The ids in the records, each with the index of its schema.
+    used: BTreeSet<(SchemaId, usize)>,
+}
+
+/// Checks all that can be checked without a change. `targets` includes the topics that are already restored.
+pub(super) async fn plan<'a>(
     options: &Options,
     properties: &Properties,
-    all: &[Schema],
+    backup: &'a Backup,
     targets: &[Target],
-) -> Result<()> {
+) -> Result<Option<Plan<'a>>> {
     let must_check = !options.allow.contains(&Allow::UncheckedSchemas);
-    let mut used = BTreeSet::new();
-    for Target { topic, summary, .. } in targets {
-        let name = topic.name.clone();
-        if must_check && summary.without_schema > 0 {
+    let (mut used, by_id) = (BTreeSet::new(), by_id(&backup.schemas));
+    for Target { topic, summary, state, .. } in targets {
+        let (name, must_check) = (topic.name.clone(), must_check && *state != State::Complete);
+        if must_check && summary.without_schema > 0 && !topic.source.has_accepted_ids {
             return Err(SchemaError::NotCopied { topic: name, records: summary.without_schema }.into());
         }
         if must_check && options.schema_registry.is_none() && !summary.schema_ids.is_empty() {
             return Err(SchemaError::NoRegistry { topic: name }.into());
         }
-        used.extend(summary.schema_ids.iter().filter_map(|&(side, id)| Some((id, meant(all, &name, side, id)?))));
+        let meant = |&(side, id): &(Side, SchemaId)| Some((id, meant(&backup.schemas, by_id.get(&id)?, &name, side)?));
+        used.extend(summary.schema_ids.iter().filter_map(meant));
     }
-    let Some(url) = &options.schema_registry else { return Ok(()) };
-    let registry = Registry::at(url, ottla_client::settings::resolved(properties)?);
-    let registry = registry.map_err(|why| Error::kafka(format!("Cannot use --schema-registry: {}", why.message)))?;
-    for (id, index) in used {
-        let subject = all[index].subject.clone();
-        let (text, context) = (id.to_string(), in_context_of(&subject, ""));
-        let scope = (!context.is_empty()).then_some(("subject", context.as_str()));
-        let found = match id {
-            SchemaId::Number(_) => get(&registry, &["schemas", "ids", &text], scope.as_slice()).await?,
-            SchemaId::Guid(_) => get(&registry, &["schemas", "guids", &text], &[]).await?,
-        };
-        if found.is_null() {
-            return Err(SchemaError::Missing { id: text, subject }.into());
-        } else if !is_same(&registry, all, index, found).await? {
-            return Err(SchemaError::Differs { id: text, subject }.into());
-        }
-    }
-    Ok(())
+    let wanted = wanted(backup, targets, &used);
+    let Some(url) = &options.schema_registry else {
+        let contexts = backup.registry.iter().filter(|(scope, _)| is_context(scope));
+        let has_settings = contexts.flat_map(|(_, it)| it).any(|(key, value)| key != LEVEL || value != DEFAULT_LEVEL);
+        let is_unfinished = targets.iter().any(|it| it.state != State::Complete);
+        let is_needed = must_check && options.imports_schemas && is_unfinished && (has_settings || !wanted.is_empty());
+        return if is_needed { Err(SchemaError::NotImported.into()) } else { Ok(None) };
+    };
+    let registry = Registry::at(url, properties, &backup.schemas)?;
+    let import = match options.imports_schemas {
+        true => Import::plan(&registry, &wanted, &backup.registry).await?,
+        false => Import::default(),
+    };
+    let (later, present) = used.into_iter().partition(|(_, index)| import.has(*index));
+    verify(&registry, &present).await?;
+    Ok(Some(Plan { registry, import, used: later }))
 }
 
-/// Returns the schema that an id names in a topic. Each context has its own ids, so the topic's subject is preferred,
-/// and then the default context.
-fn meant(all: &[Schema], topic: &str, side: Side, id: SchemaId) -> Option<usize> {
-    let has_id = |it: &Schema| id == SchemaId::Number(it.id) || Some(id) == it.guid.map(SchemaId::Guid);
+impl Plan<'_> {
+    /// Returns the number of imported versions. `has_changed` is set at the first change.
+    pub(super) async fn run(&self, has_changed: &Cell<bool>) -> Result<usize> {
+        let count = self.import.run(&self.registry, has_changed).await?;
+        verify(&self.registry, &self.used).await.map(|()| count)
+    }
+}
+
+async fn verify(registry: &Registry<'_>, used: &BTreeSet<(SchemaId, usize)>) -> Result<()> {
+    let checks = stream::iter(used).map(async |&(id, index)| {
+        let (text, subject) = (id.to_string(), registry.schemas[index].subject.clone());
+        let found = match id {
+            SchemaId::Number(_) => registry.get_by_id(index).await?,
+            SchemaId::Guid(_) => registry.get(&["schemas", "guids", &text], &[]).await?,
+        };
+        match found.is_null() {
+            true => Err(SchemaError::Missing { id: text, subject }.into()),
+            false if registry.is_same(index, found).await? => Ok(()),
+            false => Err(SchemaError::Differs { id: text, subject }.into()),
+        }
+    });
+    checks.buffered(CONCURRENT_REQUESTS).try_collect().await
+}
+
+/// Returns the indexes of all schemas for a whole copy. Otherwise, those of the topics' subjects and records.
+fn wanted(backup: &Backup, targets: &[Target], used: &BTreeSet<(SchemaId, usize)>) -> BTreeSet<usize> {
+    let all = &backup.schemas;
+    if targets.len() == backup.topics.len() {
+        return (0..all.len()).collect();
+    }
+    let subjects =
+        BTreeSet::from_iter(targets.iter().flat_map(|it| Side::BOTH.map(|side| side.subject(&it.topic.name))));
+    let is_of_topic = |subject: &str| subjects.contains(&subject[in_context_of(subject, "").len()..]);
+    let mut wanted = BTreeSet::from_iter(used.iter().map(|(_, index)| *index));
+    // A reference is to an earlier schema.
+    for (index, schema) in all.iter().enumerate().rev() {
+        if is_of_topic(&schema.subject) || wanted.contains(&index) {
+            wanted.extend(schema.references.iter().map(|(_, target)| *target).chain([index]));
+        }
+    }
+    wanted
+}
+
+fn by_id(all: &[Schema]) -> BTreeMap<SchemaId, Vec<usize>> {
+    let mut indexes: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (index, Schema { id, guid, .. }) in all.iter().enumerate() {
+        for id in guid.map(SchemaId::Guid).into_iter().chain([SchemaId::Number(*id)]) {
+            indexes.entry(id).or_default().push(index);
+        }
+    }
+    indexes
+}
+
+/// Chooses among the schemas that have one id. Each context has its own ids, so the topic's subject is preferred, and
+/// then the default context.
+fn meant(all: &[Schema], candidates: &[usize], topic: &str, side: Side) -> Option<usize> {
     let rank = |Schema { subject, .. }: &Schema| {
         (*subject != in_context_of(subject, &side.subject(topic)), !in_context_of(subject, "").is_empty())
     };
-    (0..all.len()).filter(|index| has_id(&all[*index])).min_by_key(|index| rank(&all[*index]))
-}
-
-/// Compares a schema and its references with the registry's. A reference may have another subject and version there.
-async fn is_same(registry: &Registry, all: &[Schema], index: usize, found: Value) -> Result<bool> {
-    let (mut pending, mut seen) = (vec![(index, all[index].subject.clone(), found)], BTreeSet::new());
-    while let Some((index, parent, found)) = pending.pop() {
-        let references = found["references"].as_array().map_or(&[][..], Vec::as_slice);
-        if !has_same_text(&all[index], &found) || references.len() != all[index].references.len() {
-            return Ok(false);
-        }
-        for (name, target) in &all[index].references {
-            let reference = references.iter().find(|it| it["name"] == name.as_str());
-            let Some((subject, version)) = reference.and_then(|it| it["subject"].as_str().zip(it["version"].as_i64()))
-            else {
-                return Ok(false);
-            };
-            let subject = in_context_of(&parent, subject);
-            if seen.insert((*target, subject.clone(), version)) {
-                let path = ["subjects", &subject, "versions", &version.to_string()];
-                let found = get(registry, &path, &[("deleted", "true")]).await?;
-                pending.push((*target, subject, found));
-            }
-        }
-    }
-    Ok(true)
-}
-
-/// Registries differ in white space, and in the order of JSON's keys.
-pub(super) fn has_same_text(schema: &Schema, found: &Value) -> bool {
-    let Some(text) = found["schema"].as_str() else { return false };
-    let is_equal = match (serde_json::from_str::<Value>(&schema.text), serde_json::from_str::<Value>(text)) {
-        (Ok(own), Ok(other)) => own == other,
-        _ => schema.text.split_whitespace().eq(text.split_whitespace()),
-    };
-    is_equal && found["schemaType"].as_str().unwrap_or("AVRO") == schema.schema_type
-}
-
-/// Returns null if the registry has no such item.
-async fn get(registry: &Registry, path: &[&str], query: &[(&str, &str)]) -> Result<Value> {
-    match registry.get(path, query).await {
-        Ok(response) => Ok(response),
-        Err(failure) if failure.is_schema_error => Ok(Value::Null),
-        Err(failure) => {
-            let (what, why) = (path.join("/"), failure.thrown.message);
-            Err(Error::kafka(format!("Cannot read /{what} from the schema registry: {why}")).into())
-        }
-    }
+    candidates.iter().copied().min_by_key(|index| rank(&all[*index]))
 }

@@ -2,22 +2,30 @@
 
 use super::backup::Topic;
 use super::error::{RestoreError, Result};
+use super::hold::{self, Hold};
 use super::log::{EARLIEST, LATEST, Log, no_result, retried};
 use super::scan::Summary;
-use super::settings::{self, RETENTION_BYTES, RETENTION_MS, Settings};
-use crate::progress::note;
+use super::settings::{POLICY, RETENTION_BYTES, RETENTION_MS, Settings};
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use ottla_base::errors::codes;
+use ottla_client::admin::acls::Operation;
 use ottla_client::admin::configs::{Change, Entry, Kind, Resource};
 use ottla_client::admin::topics::NewTopic;
 use ottla_client::{Client, Error, Properties, To, text};
 use ottla_metadata::restore::as_marker;
 use ottla_protocol::messages::DescribeConfigsRequest;
 use ottla_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 const CONCURRENT_REQUESTS: usize = 8;
+const NEEDED: [(Operation, &str); 4] = [
+    (Operation::Read, "READ"),
+    (Operation::Write, "WRITE"),
+    (Operation::AlterConfigs, "ALTER_CONFIGS"),
+    (Operation::DescribeConfigs, "DESCRIBE_CONFIGS"),
+];
 
 pub(super) struct Target {
     /// The name in the target cluster.
@@ -28,6 +36,8 @@ pub(super) struct Target {
     pub state: State,
     /// The lowest number of replicas of a partition, if the topic exists.
     pub replicas: Option<usize>,
+    /// Its settings at the last inspection.
+    pub current: Vec<Entry>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -43,7 +53,7 @@ pub(super) struct Release(Vec<(String, Option<String>)>);
 
 impl Target {
     pub(super) fn log<'a>(&'a self, client: &'a Client) -> Log<'a> {
-        Log::new(client, &self.name, settings::marker(&self.summary))
+        Log::new(client, &self.name, hold::identity(&self.summary))
     }
 
     /// Returns how many records of a partition were there at the last inspection.
@@ -55,13 +65,22 @@ impl Target {
         }
     }
 
-    /// Updates the state. Fails if the topic cannot take this restore.
+    /// Updates the state, and adopts the topic's own settings. Fails if the topic cannot take this restore.
     pub(super) async fn inspect(&mut self, client: &Client) -> Result<()> {
+        self.update(client).await?;
+        if self.state != State::Complete {
+            self.settings.prepared = hold::prepared(&self.name, &self.current, &self.settings, &self.summary)?;
+            self.settings.check_conflicts(&self.name)?;
+        }
+        Ok(())
+    }
+
+    async fn update(&mut self, client: &Client) -> Result<()> {
         let mut described = client.describe_topics(std::slice::from_ref(&self.name)).await?;
         let partitions = match described.remove(&self.name).unwrap_or_else(|| Err(no_result())) {
             Ok(topic) => topic.partitions,
             Err(cause) if cause.code == codes::UNKNOWN_TOPIC_OR_PARTITION => {
-                (self.state, self.replicas) = (State::Missing, None);
+                (self.state, self.replicas, self.current) = (State::Missing, None, Vec::new());
                 return Ok(());
             }
             Err(cause) => return Err(self.failed(cause, "describe", "DESCRIBE")),
@@ -73,9 +92,10 @@ impl Target {
         }
         // The offsets come first, because a concurrent run sets the marker before it writes.
         let (ends, entries) = (self.own_ends(client).await, self.describe(client).await?);
-        let marker = settings::marker_in(&entries);
+        let marker = hold::marker_in(&entries);
+        self.current = entries;
         let is_empty = |ends: &Vec<i64>| ends.iter().all(|end| *end == 0);
-        if marker.is_some_and(|it| it != settings::marker(&self.summary)) && !ends.as_ref().is_ok_and(is_empty) {
+        if marker.is_some_and(|it| !hold::is_marker_of(it, &self.summary)) && !ends.as_ref().is_ok_and(is_empty) {
             return Err(RestoreError::OtherRestore { topic: self.name.clone() });
         }
         let ends = ends?;
@@ -97,15 +117,45 @@ impl Target {
         Ok(ends)
     }
 
-    /// Lets the cluster check the final settings, so that they are not rejected after the records were written.
-    pub(super) async fn validate(&self, client: &Client, replicas: Option<i16>) -> Result<()> {
+    /// Fails if a permission is known to be missing. `CREATE` is checked together with the settings.
+    pub(super) async fn check_permissions(&self, client: &Client) -> Result<()> {
+        // The topic could be described, so a response without that permission says nothing.
+        let authorized = client.authorized_on_topic(&self.name).await.ok().filter(|it| it.allows(Operation::Describe));
+        match NEEDED.into_iter().find(|(needed, _)| authorized.is_some_and(|it| !it.allows(*needed))) {
+            Some((_, operation)) => Err(RestoreError::Denied { operation, resource: format!("topic {}", self.name) }),
+            None => Ok(()),
+        }
+    }
+
+    /// Lets the cluster check the final settings and those of the hold, so that neither are rejected after a change.
+    /// `accepted` has the holds of the new topics that were checked, because a quota charges each check as a creation.
+    pub(super) async fn validate(
+        &self,
+        client: &Client,
+        replicas: Option<i16>,
+        accepted: &mut BTreeSet<Properties>,
+    ) -> Result<()> {
         // A client may have created the topic with the cluster's default.
         let wanted = replicas.or(self.topic.source.replicas).map_or(0, |it| it as usize);
         if let Some(found) = self.replicas.filter(|found| *found < wanted) {
             return Err(RestoreError::FewReplicas { topic: self.name.clone(), found, wanted });
         }
-        let configs = self.settings.in_force();
+        let (in_force, mut held) = (self.settings.in_force(), Hold::of(&self.settings, &self.summary).config);
+        self.validate_config(client, replicas, in_force.clone()).await?;
+        let all = held.clone();
+        held.retain(|key, value| key != RETENTION_BYTES && in_force.get(key) != Some(value));
+        if self.state == State::Missing && !accepted.insert(held) {
+            return Ok(());
+        }
+        self.validate_config(client, replicas, all).await.map_err(|error| match error {
+            RestoreError::Rejected { topic, cause } => RestoreError::RejectedHold { topic, cause },
+            other => other,
+        })
+    }
+
+    async fn validate_config(&self, client: &Client, replicas: Option<i16>, mut configs: Properties) -> Result<()> {
         if self.state != State::Missing {
+            configs.retain(|key, value| key != POLICY || !hold::has_policy(&self.current, value));
             let changes = Vec::from_iter(configs.iter().map(|(key, it)| (key.as_str(), Change::Set(it.clone()))));
             let validated = client.validate_configs(&self.resource(), &changes).await;
             return validated.map_err(|cause| self.failed(cause, "change the settings of", "ALTER_CONFIGS"));
@@ -131,21 +181,19 @@ impl Target {
         if self.state == State::Missing {
             self.create(client, replicas).await?;
         }
-        let on_hold = self.settings.on_hold(&self.summary);
-        let current = self.describe(client).await?;
-        let release = Release(self.settings.release(&on_hold, &current));
-        let replaced = settings::replaced(&current, &release.0);
-        if !replaced.is_empty() {
-            note(&format!("Topic {} gets the copy's settings in place of {}.", self.name, replaced.join(", ")));
-        }
-        self.alter(client, &Vec::from_iter(on_hold.into_iter().map(|(key, value)| (key, Some(value))))).await?;
-        let marker = Some(settings::marker(&self.summary));
-        self.await_brokers(client, |bytes, ms| as_marker(bytes) == marker && ms == "-1").await?;
-        Ok(release)
+        let (hold, current) = (Hold::of(&self.settings, &self.summary), self.describe(client).await?);
+        self.alter(client, &hold.start(&current)).await?;
+        let is_held = |bytes: &str| as_marker(bytes).is_some_and(|it| hold::is_marker_of(it, &self.summary));
+        self.await_brokers(client, |bytes, ms| is_held(bytes) && ms == "-1").await?;
+        Ok(Release(hold.release(&self.settings, &current)))
     }
 
     async fn create(&mut self, client: &Client, replicas: Option<i16>) -> Result<()> {
-        let mut configs = self.settings.on_hold(&self.summary);
+        let mut configs = Hold::of(&self.settings, &self.summary).config;
+        // A policy stays once it is set, so the usual default is left to the cluster.
+        if !self.settings.own().contains_key(POLICY) && self.settings.value(POLICY) == Some("delete") {
+            configs.remove(POLICY);
+        }
         // A description shows the cluster's default for this setting only while the topic does not set it.
         configs.remove(RETENTION_MS);
         // Those may be valid only together with it.
@@ -163,7 +211,7 @@ impl Target {
 
     /// Fails unless the topic has exactly the restored records. Their offsets were checked when they were written.
     pub(super) async fn verify(&mut self, client: &Client) -> Result<()> {
-        self.inspect(client).await?;
+        self.update(client).await?;
         match (0..self.topic.partitions).find(|&it| self.restored(it) < self.summary.partitions[it].records) {
             Some(partition) => Err(RestoreError::Truncated { partition: self.log(client).name(partition) }),
             None => Ok(()),

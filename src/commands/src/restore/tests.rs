@@ -1,10 +1,12 @@
 //! Tests what a restore decides without a cluster. The suite `restore` of compat-tests has the rest.
 
 use super::backup::{Backup, Schema, Topic};
+use super::hold::{self, Hold};
 use super::lost_keys::Search;
 use super::scan::{Summary, scan};
-use super::settings::{self, Settings};
-use super::{schemas, write};
+use super::settings::Settings;
+use super::{registry, write};
+use ottla_client::Properties;
 use ottla_client::admin::configs::{Entry, Kind, Resource, Source};
 use ottla_kafka_tools::properties::of_pairs;
 use ottla_metadata::restore::as_marker;
@@ -57,7 +59,7 @@ fn a_group_resumes_at_the_same_record_despite_gaps_and_left_out_records() {
 fn the_marker_depends_on_the_restored_records_only() {
     let marker = |lines: &[Line<'_>], until_ms| {
         let (_dir, topic) = copy(&[lines], "v", "", "");
-        settings::marker(&summary(&topic, until_ms))
+        hold::identity(&summary(&topic, until_ms))
     };
     let (first, both) = (marker(&[(0, 0, 1, "a")], None), [(0, 0, 1, "a"), (0, 1, 2, "a")]);
     assert_eq!(marker(&both, Some(2)), first);
@@ -77,7 +79,7 @@ fn a_truncated_records_file_fails_the_scan() {
 fn sequence_numbers_are_offsets_across_files_and_batches() {
     let files: [&[Line<'_>]; 3] =
         [&[(0, 5, 1, "a"), (1, 7, 1, "a")], &[(1, 9, 5, "a"), (1, 10, 1, "a"), (1, 12, 1, "a")], &[(2, 0, 1, "a")]];
-    let (_dir, topic) = copy(&files, &"v".repeat(settings::BATCH_BYTES / 3), "", "");
+    let (_dir, topic) = copy(&files, &"v".repeat(hold::BATCH_BYTES / 3), "", "");
     assert_eq!(summary(&topic, Some(5)).runs, [0..2, 2..3]);
     let mut found = Vec::new();
     let keep = |batch: super::log::Batch| {
@@ -146,7 +148,7 @@ fn a_deleted_setting_is_left_out_but_the_clusters_retention_never_applies() {
     let deleted = ["retention.ms", "min.compaction.lag.ms"].map(str::to_owned);
     let settings = Settings::of(&topic, &of_pairs(&[]), &deleted).unwrap();
     assert!(!settings.in_force().contains_key("min.compaction.lag.ms"));
-    let changes = settings.release(&settings.on_hold(&summary(&topic, None)), &[]);
+    let changes = Hold::of(&settings, &summary(&topic, None)).release(&settings, &[]);
     for key in ["retention.ms", "retention.bytes"] {
         assert!(changes.contains(&(key.to_owned(), Some("-1".to_owned()))), "{changes:?}");
     }
@@ -156,8 +158,8 @@ fn a_deleted_setting_is_left_out_but_the_clusters_retention_never_applies() {
 fn the_release_undoes_the_hold_and_sets_inherited_values_that_differ() {
     let (_dir, topic) = copy(&[], "v", SOURCE, "");
     let settings = Settings::of(&topic, &of_pairs(&["message.timestamp.type=LogAppendTime"]), &[]).unwrap();
-    let on_hold = settings.on_hold(&summary(&topic, None));
-    assert_eq!([&on_hold["message.timestamp.type"], &on_hold["retention.ms"]], ["CreateTime", "-1"]);
+    let hold = Hold::of(&settings, &summary(&topic, None));
+    assert_eq!([&hold.config["message.timestamp.type"], &hold.config["retention.ms"]], ["CreateTime", "-1"]);
     let entry = |name: &str, value: &str, source, synonyms| Entry {
         name: name.to_owned(),
         value: Some(value.to_owned()),
@@ -173,13 +175,89 @@ fn the_release_undoes_the_hold_and_sets_inherited_values_that_differ() {
         held("retention.bytes", "log.retention.bytes", "-1"),
         held("retention.ms", "log.retention.hours", "1000"),
     ];
-    let changes = settings.release(&on_hold, &current);
-    assert!(changes.iter().map(|(key, _)| key).eq(on_hold.keys()));
+    assert!(hold.start(&current).contains(&("cleanup.policy".to_owned(), Some("delete".to_owned()))));
+    let changes = hold.release(&settings, &current);
+    assert!(changes.iter().map(|(key, _)| key).eq(hold.config.keys().filter(|key| *key != "cleanup.policy")));
     let set = Vec::from_iter(changes.iter().filter_map(|(key, value)| Some(format!("{key}={}", value.as_ref()?))));
-    assert_eq!(
-        set,
-        ["cleanup.policy=delete", "message.timestamp.type=LogAppendTime", "retention.ms=1000", "segment.ms=9"]
-    );
+    assert_eq!(set, ["message.timestamp.type=LogAppendTime", "retention.ms=1000", "segment.ms=9"]);
+}
+
+/// Describes a topic that has set these values itself.
+fn described(own: &Properties) -> Vec<Entry> {
+    let source = Resource { kind: Kind::Topic, name: String::new() }.dynamic_source();
+    let entry = |(name, value)| Entry { name, value: Some(value), source, sensitive: false, synonyms: Vec::new() };
+    own.clone().into_iter().map(entry).collect()
+}
+
+/// Runs a restore with `--config` on a topic with these settings, and returns those of its hold and the final ones.
+fn restored(topic: &Topic, own: &Properties, config: &[&str]) -> super::error::Result<[Properties; 2]> {
+    let (mut settings, summary) = (Settings::of(topic, &of_pairs(config), &[])?, summary(topic, None));
+    settings.prepared = hold::prepared("t", &described(own), &settings, &summary)?;
+    settings.check_conflicts("t")?;
+    let (hold, mut now) = (Hold::of(&settings, &summary), own.clone());
+    Ok([hold.start(&described(own)), hold.release(&settings, &described(own))].map(|changes| {
+        for (key, value) in changes {
+            now.remove(&key);
+            now.extend(value.map(|it| (key, it)));
+        }
+        now.clone()
+    }))
+}
+
+#[test]
+fn an_inherited_value_never_replaces_the_targets_own_even_after_an_interruption() {
+    let (_dir, topic) = copy(&[&[(0, 0, 1, "a")]], "v", SOURCE, "");
+    let found_again = ["retention.ms=-1", "retention.bytes=-1", "cleanup.policy=compact", "max.message.bytes=9000000"];
+    let replaced = [
+        "retention.ms=77",
+        "retention.bytes=77",
+        "message.timestamp.type=LogAppendTime",
+        "message.timestamp.before.max.ms=77",
+        "max.message.bytes=77",
+        "confluent.value.schema.validation=true",
+        "local.retention.bytes=77",
+    ];
+    for pair in found_again.into_iter().chain(replaced) {
+        let own = of_pairs(&[pair, "flush.ms=5"]);
+        let [held, last] = restored(&topic, &own, &[]).unwrap();
+        assert!(own.iter().all(|(key, value)| last[key] == *value), "{pair}: {last:?}");
+        assert_eq!(restored(&topic, &held, &[pair]).unwrap()[1], last, "{pair}");
+        match restored(&topic, &held, &[]) {
+            Ok([_, again]) => assert!(again == last && found_again.contains(&pair), "{pair}: {again:?}"),
+            Err(error) => assert!(error.to_string().contains("=VALUE") && replaced.contains(&pair), "{pair}: {error}"),
+        }
+    }
+}
+
+#[test]
+fn a_hold_of_an_earlier_release_is_not_taken_for_the_topics_own_settings() {
+    let (_dir, topic) = copy(&[&[(0, 0, 1, "a")]], "v", SOURCE, "");
+    let marker = format!("retention.bytes={}", hold::identity(&summary(&topic, None)));
+    let [_, last] = restored(&topic, &of_pairs(&[&marker, "retention.ms=-1"]), &[]).unwrap();
+    assert_eq!([&last["retention.ms"], &last["retention.bytes"]], ["1000", "-1"]);
+}
+
+#[test]
+fn the_user_chooses_if_both_topics_have_set_a_value() {
+    let (_dir, topic) = copy(&[], "v", SOURCE, "");
+    let own = of_pairs(&["segment.ms=8"]);
+    let error = restored(&topic, &own, &[]).unwrap_err().to_string();
+    assert!(error.contains("exists with segment.ms=8, but the copy has segment.ms=9"), "{error}");
+    assert_eq!(restored(&topic, &own, &["segment.ms=9"]).unwrap()[1]["segment.ms"], "9");
+    assert!(restored(&topic, &of_pairs(&["segment.ms=09"]), &[]).is_ok());
+}
+
+#[test]
+fn a_compacted_topic_changes_its_policy_only_for_records_without_a_key() {
+    let (_dir, topic) =
+        copy(&[&[(0, 0, 1, "a")]], "v", r#", source: {config: {cleanup.policy: "compact,delete"}}"#, "");
+    let settings = Settings::of(&topic, &of_pairs(&[]), &[]).unwrap();
+    for (has_keyless, policy) in [(false, "compact,delete"), (true, "delete")] {
+        let hold = Hold::of(&settings, &Summary { has_keyless, ..summary(&topic, None) });
+        assert_eq!(hold.config["cleanup.policy"], policy);
+        assert_eq!(hold.config.contains_key("min.compaction.lag.ms"), !has_keyless);
+        assert_eq!(hold.release(&settings, &[]).iter().any(|(key, _)| key == "cleanup.policy"), has_keyless);
+    }
 }
 
 #[test]
@@ -187,15 +265,14 @@ fn a_copy_of_an_earlier_release_keeps_the_settings_of_its_seed() {
     let (_dir, topic) =
         copy(&[&[(0, 0, 1, "a")]], "v", r#", config: {cleanup.policy: compact, retention.ms: "-1"}"#, "");
     let (settings, summary) = (Settings::of(&topic, &of_pairs(&[]), &[]).unwrap(), summary(&topic, None));
-    let changes = settings.release(&settings.on_hold(&summary), &[]);
+    let changes = Hold::of(&settings, &summary).release(&settings, &[]);
     assert!(settings.was_compacted && changes.contains(&("retention.ms".to_owned(), Some("-1".to_owned()))));
 }
 
 #[test]
 fn a_long_is_taken_for_a_schema_id_only_if_its_subject_has_that_id() {
     let found = |subject: &str, key: &str| {
-        let (subject, schema_type, text) = (subject.to_owned(), String::new(), String::new());
-        let schema = Schema { subject, version: 1, id: 1, guid: None, schema_type, text, references: vec![] };
+        let schema = Schema { subject: subject.to_owned(), id: 1, ..Schema::default() };
         let (_dir, topic) = copy(&[&[(0, 0, 1, key)]], "v", "", "");
         let summary = scan(&topic, &[schema], None, &0.into()).unwrap();
         (summary.schema_ids.len(), summary.without_schema)
@@ -208,11 +285,8 @@ fn a_long_is_taken_for_a_schema_id_only_if_its_subject_has_that_id() {
 #[test]
 fn schemas_may_differ_only_in_their_spelling() {
     let is_same = |schema_type: &str, own: &str, found| {
-        let (subject, schema_type, text) = (String::new(), schema_type.to_owned(), own.to_owned());
-        schemas::has_same_text(
-            &Schema { subject, version: 1, id: 1, guid: None, schema_type, text, references: vec![] },
-            &found,
-        )
+        let (schema_type, text) = (schema_type.to_owned(), own.to_owned());
+        registry::has_same_text(&Schema { schema_type, text, ..Schema::default() }, &found)
     };
     assert!(is_same("AVRO", r#"{"a": 1, "b": 2}"#, json!({"schema": r#"{"b":2,"a":1}"#})));
     assert!(is_same("PROTOBUF", "message A {}\n", json!({"schema": "message  A {}", "schemaType": "PROTOBUF"})));

@@ -6,8 +6,8 @@
 
 use super::backup::Topic;
 use super::error::{RestoreError, Result};
+use super::hold::{self, BATCH_BYTES};
 use super::log::{Batch, End, Log};
-use super::settings::{self, BATCH_BYTES};
 use super::target::Target;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use ottla_client::{Client, Error};
@@ -45,7 +45,7 @@ async fn write(
     until_ms: Option<i64>,
     totals: &Totals,
 ) -> Result<()> {
-    let (topic, producer_id) = (Arc::clone(&target.topic), settings::marker(&target.summary));
+    let (topic, producer_id) = (Arc::clone(&target.topic), hold::identity(&target.summary));
     let (sender, mut receiver) = mpsc::channel(1);
     let send = move |batch| sender.blocking_send(batch).map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe));
     let restored = Vec::from_iter((0..topic.partitions).map(|partition| target.restored(partition)));

@@ -106,7 +106,7 @@ impl Registry {
     }
 
     pub async fn get(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Value, RegistryError> {
-        self.call(path, query, None).await
+        self.call(Method::GET, path, query, None).await
     }
 
     pub(crate) async fn post(
@@ -115,7 +115,7 @@ impl Registry {
         query: &[(&str, &str)],
         body: &Value,
     ) -> Result<Value, RegistryError> {
-        self.call(path, query, Some(body)).await
+        self.call(Method::POST, path, query, Some(body)).await
     }
 
     /// Parses a schema in the JSON format of the registry API, and fetches its references. `subject` determines the
@@ -166,7 +166,13 @@ impl Registry {
     }
 
     /// Tries each URL in rounds. Repeating a POST is safe, because a registry stores a schema only once.
-    async fn call(&self, path: &[&str], query: &[(&str, &str)], body: Option<&Value>) -> Result<Value, RegistryError> {
+    pub async fn call(
+        &self,
+        method: Method,
+        path: &[&str],
+        query: &[(&str, &str)],
+        body: Option<&Value>,
+    ) -> Result<Value, RegistryError> {
         let (begun, mut retries) = (Instant::now(), 0..self.retries);
         let mut failure = Exception::new("java.io.IOException", "No registry was asked");
         loop {
@@ -180,7 +186,7 @@ impl Registry {
                     time::sleep(pause).await;
                 }
                 let is_final;
-                (failure, is_final) = match self.send(base, path, query, body).await {
+                (failure, is_final) = match self.send(&method, base, path, query, body).await {
                     Ok(CompleteResponse { status, body }) => match (status.as_u16(), serde_json::from_slice(&body)) {
                         (200..300, Ok(response)) => return Ok(response),
                         (404, Ok(response)) => return Err(rejection(404, &response).into()),
@@ -211,6 +217,7 @@ impl Registry {
 
     async fn send(
         &self,
+        method: &Method,
         base: &Url,
         path: &[&str],
         query: &[(&str, &str)],
@@ -223,7 +230,7 @@ impl Registry {
         if !query.is_empty() {
             url.query_pairs_mut().extend_pairs(query);
         }
-        let mut request = http::request(if body.is_some() { Method::POST } else { Method::GET }, url)?;
+        let mut request = http::request(method.clone(), url)?;
         request.headers_mut().insert(ACCEPT, HeaderValue::from_static(MEDIA_TYPE));
         request.headers_mut().extend(self.credentials.headers().await?);
         if let Some(body) = body {
