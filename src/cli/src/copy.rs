@@ -95,7 +95,8 @@ pub(crate) struct CopyArguments {
 
     /// Mask everything except what --keep names.
     ///
-    /// Keys, values and headers are replaced with keyed hashes. Field names, schemas and timestamps stay readable.
+    /// Keys, values and headers are replaced with keyed hashes. Registered schemas, their field names and timestamps stay
+    /// readable. For other names, see --keep-names.
     #[arg(long, help_heading = "Output")]
     mask_all: bool,
 
@@ -106,10 +107,17 @@ pub(crate) struct CopyArguments {
     #[arg(long, value_name = "FIELD", requires = "mask_all", help_heading = "Output")]
     keep: Vec<String>,
 
+    /// Leave these names readable in masked JSON, and mask all other undeclared names.
+    ///
+    /// A name can be data, such as a person, unless a registered schema declares it. Without this option, a copy that
+    /// finds frequent undeclared names fails and lists them. Give no NAME to mask them all. Can be repeated.
+    #[arg(long, num_args = 0.., value_name = "NAME", requires = "masks", help_heading = "Output")]
+    keep_names: Option<Vec<String>>,
+
     /// Replace a field with a keyed hash.
     ///
-    /// Examples are email, customer.email, @key and @header.NAME. Can be repeated. Without --mask-all, every other
-    /// field is copied unchanged. With it, this masks a field inside a kept one.
+    /// Examples are email, customer.email, @key and @header.NAME. Names match in any letter case. Can be repeated.
+    /// Without --mask-all, every other field is copied unchanged. With it, this masks a field inside a kept one.
     #[arg(long, value_name = "FIELD", help_heading = "Output")]
     mask: Vec<String>,
 
@@ -166,6 +174,7 @@ pub(crate) fn run(given: CopyArguments) -> ExitCode {
         partitions: given.partition,
         mask_all: given.mask_all,
         keep: given.keep,
+        keep_names: given.keep_names,
         repartition: match (given.repartition, given.no_repartition) {
             (true, _) => Repartition::Always,
             (_, true) => Repartition::Never,

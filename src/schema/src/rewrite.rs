@@ -46,6 +46,7 @@ pub trait Rewriter {
     fn is_selected(&self) -> bool;
 
     /// Returns a replacement for a name in a JSON object or a `Struct`, which may be a field name or the key of a map.
+    /// The names in an embedded schema are passed too, at the position of the values that they describe.
     fn name(&mut self, name: &str) -> Option<String>;
 
     /// Returns a replacement in UTF-8, if any. Every string is passed, selected or not, because it may hold a document.

@@ -137,7 +137,8 @@ def measure_masks(kind: str, case: Case) -> None:
         source = f"--bootstrap-server {client.bootstrap} --topic {topic} --schema-registry {registry.url}"
         # The first copy warms up the broker's JVM.
         copy(source, directory)
-        for masks in ("", "--mask-all", "--mask @key" if kind == "text" else "--mask email"):
+        mask_all = f"--mask-all --keep-names {' '.join(record)}" if kind == "JSON" else "--mask-all"
+        for masks in ("", mask_all, "--mask @key" if kind == "text" else "--mask email"):
             before = children_cpu_seconds()
             seconds, peaks = zip(*(copy(f"{source} {masks}", directory) for _ in range(ROUNDS)), strict=True)
             cpu_seconds = (children_cpu_seconds() - before) / ROUNDS

@@ -2,6 +2,7 @@
 
 import base64
 import re
+import shlex
 import subprocess
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -73,13 +74,16 @@ class CopyProcesses(RegistryNodes):
         self.source = case.run.shared(running_source, case.run)
         self.with_registry = f"--schema-registry {self.source.registry.url}"
 
-    def copy(self, line: str, config: Settings | None = None, address: str = "", to: Path | None = None) -> Copy:
-        """Launches `ottla copy`, by default from Kafka as the user who may only read."""
+    def copy(
+        self, line: str, config: Settings | None = None, address: str = "", to: Path | None = None, pasted: str = ""
+    ) -> Copy:
+        """Launches `ottla copy`, by default from Kafka as the user who may only read. `pasted` has a shell's quotes."""
         home = self.directory()
         directory, log, properties = to or home / "copy", home / "log", home / "client.properties"
         properties.write_text("".join(f"{key}={value}\n" for key, value in (config or login("reader")).items()))
         connection = ["--bootstrap-server", address or self.source.secure, "--command-config", str(properties)]
         command = [str(nodes.ottla_binary()), "copy", *connection, *line.split(), "--to", str(directory)]
+        command += shlex.split(pasted)
         # Without a umask, only the command itself can make its files private.
         return Copy(directory, log, self.stack.enter_context(ClientProcess(command, log, env={}, umask=0)).process)
 

@@ -27,7 +27,7 @@ def readable(copy, secrets):
 
 def test_all_formats_decode_and_join(stage):
     line = f"--topic orders-.*|customers|keyed|undecodable --mask-all --mask name --keep count {stage.with_registry}"
-    copy = stage.copy(line)
+    copy = stage.copy(f"{line} --keep-names city")
     broker = stage.load(copy)
     same(readable(copy, [text.encode() for text in (*NAMES, "lamp", "Prague")]), [])
     client = Client(broker.bootstrap)
@@ -62,7 +62,8 @@ def test_no_original_value_is_in_the_seed(stage):
     unmasked = stage.copy("--topic .* --group mailer", PLAINTEXT, source.bootstrap)
     same(readable(unmasked.succeeds(), secrets), secrets)
 
-    copy = source.copy("--group mailer --mask-all --mask raw.card --keep plan --keep @header.source --keep plna")
+    keeps = "--keep plan --keep @header.source --keep plna --keep-names email seen"
+    copy = source.copy(f"--group mailer --mask-all --mask raw.card {keeps}")
     says(copy, "Kept: @header.source, plan ", "Also readable: ", "without known fields in topic others")
     same(readable(copy, secrets), [])
     assert copy.output.splitlines()[-1].startswith("--keep plna matched nothing."), copy.output
@@ -81,27 +82,44 @@ def test_a_kept_name_is_one_field_at_the_root(stage):
     value = json.dumps({"name": "order_placed", "customer": {"name": NAMES[0]}})
     source = OwnSource(stage, {"events": [{"value": value}]})
     texts = [b"order_placed", NAMES[0].encode()]
-    same(
-        [readable(source.copy(f"--mask-all --keep {it}").succeeds(), texts) for it in ("name", "customer.name")],
-        [[it] for it in texts],
-    )
+    copies = [source.copy(f"--mask-all --keep {it} --keep-names").succeeds() for it in ("name", "customer.name")]
+    same([readable(copy, texts) for copy in copies], [[it] for it in texts])
 
 
-def test_names_of_people_are_masked_and_those_of_fields_stay(stage):
-    users = [f"{first}.{last}" for first in ("ann", "bob", "eva") for last in ("lee", "roy", "kim")]
-    records = [{"title": "Plan", "roles": {users[n % len(users)]: "editor"}} for n in range(3000)]
-    # Only the newest records have this field, so the sample must include the end of the slice.
-    records[-100:] = [it | {"due date": 1} for it in records[-100:]]
-    source = OwnSource(stage, {"documents": [{"value": json.dumps(it)} for it in records]})
-    copies = [source.copy(masks).succeeds() for masks in ("--mask-all", "--mask roles")]
-    for copy in copies:
-        same(copy.containing(*users), [])
-        says(copy, "In topic documents, names in JSON were masked")
+def test_frequent_names_are_proposed_and_only_the_accepted_ones_stay(stage):
+    team = ["Ann Lee", "Bob Ray"]
+    records = [{"week": n, "hours": dict.fromkeys([*team, f"guest.{n}"], 8)} for n in range(3000)]
+    # Only the newest records have this field.
+    records[-100:] = [it | {"due": 1} for it in records[-100:]]
+    source = OwnSource(stage, {"shifts": [{"value": json.dumps(it)} for it in records]})
+    same(source.proposal("--mask-all"), "--keep-names 'Ann Lee' 'Bob Ray' due hours week")
+    same(source.proposal("--mask hours"), "--keep-names 'Ann Lee' 'Bob Ray'")
+    for line in ("--mask-all --keep-names due hours --keep-names week", "--mask hours --keep-names"):
+        copy = source.copy(line)
+        says(copy, "In topic shifts, names in JSON were masked")
+        same(copy.containing(*team, "guest."), [])
         same(
-            [list(json.loads(it.value)) for it in Client(stage.load(copy).bootstrap).records("documents")],
+            [list(json.loads(it.value)) for it in Client(stage.load(copy).bootstrap).records("shifts")],
             [list(it) for it in records],
         )
-    assert copies[0].files()["masking.txt"].endswith(b": due date, roles, title\n"), copies[0].files()["masking.txt"]
+
+
+def test_the_proposed_option_can_be_pasted(stage):
+    names = ["--to", "it's", "$(id); a,b", "back\\slash", "jméno"]
+    source = OwnSource(stage, {"t": [{"value": json.dumps(dict.fromkeys([*names, "a\x1b[2J"], 0))}]})
+    (record,) = Client(stage.load(source.copy("--mask-all", source.proposal("--mask-all"))).bootstrap).records("t")
+    *kept, masked = json.loads(record.value)
+    same((kept, len(masked)), (names, 24))
+
+
+def test_a_key_that_repeats_a_masked_name_fails_only_after_the_proposal(stage):
+    value = json.dumps({"roles": {"customer": 0}})
+    source = OwnSource(stage, {"t": [{"key": f"customer-{n}", "value": value} for n in range(10)]})
+    source.copy("--mask roles", source.proposal("--mask roles")).succeeds()
+    source.copy("--mask roles --keep-names").fails("offset 0 of t-0", "the key would reveal")
+
+    records = [{"key": f"user.{n}", "value": json.dumps({"roles": {f"user.{n}": 0}})} for n in range(10)]
+    same(OwnSource(stage, {"t": records}).copy("--mask roles").fails("offset 0 of t-0", "would reveal").files(), {})
 
 
 def test_the_number_of_cores_does_not_change_the_copy(stage):
@@ -109,11 +127,11 @@ def test_the_number_of_cores_does_not_change_the_copy(stage):
         {"key": f"user{n}@mail.test", "value": json.dumps({"n": n, "to": f"{n}@mail.test"})} for n in range(20_000)
     ]
     source, cores = OwnSource(stage, {"mails": records}), os.sched_getaffinity(0)
-    on_all = source.copy("--mask-all --mask to").succeeds()
+    on_all = source.copy("--mask-all --mask to --keep-names n").succeeds()
     # The command inherits this thread's cores.
     os.sched_setaffinity(0, {min(cores)})
     try:
-        on_one = source.copy("--mask-all --mask to")
+        on_one = source.copy("--mask-all --mask to --keep-names n")
     finally:
         os.sched_setaffinity(0, cores)
     assert on_one.succeeds().files() == on_all.files()
@@ -121,15 +139,14 @@ def test_the_number_of_cores_does_not_change_the_copy(stage):
 
 def test_the_search_covers_only_named_masks(stage):
     source = OwnSource(stage, {"users": [{"value": json.dumps({"email": EMAIL, "note": f"Write to {EMAIL}"})}]})
-    source.copy("--mask-all --mask email").succeeds()
+    source.copy("--mask-all --mask email --keep-names note").succeeds()
     source.copy("--mask-all --keep note --mask email").fails("in field note of 1 record")
-    for line in ("--mask-all --fail-if-readable", "--mask email --keep note"):
+    for line in ("--mask-all --fail-if-readable", "--mask email --keep note", "--keep-names note"):
         same(source.copy(line).process.wait(TIMEOUT.seconds), 2)
 
 
 def test_keys_that_would_merge_are_an_error(stage):
     source = OwnSource(stage, {"t": [{"key": json.dumps({"id": 7, "paid": it})} for it in (True, False)]})
     same(source.copy("--mask-all").fails("offset 1 of t-0", "Add --keep").files(), {})
-    same(
-        len({it.key for it in Client(stage.load(source.copy("--mask-all --keep @key.paid")).bootstrap).records("t")}), 2
-    )
+    copy = source.copy("--mask-all --keep @key.paid --keep-names id")
+    same(len({it.key for it in Client(stage.load(copy).bootstrap).records("t")}), 2)

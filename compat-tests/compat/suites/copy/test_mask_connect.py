@@ -121,7 +121,8 @@ def test_schemas_stay_intact_and_values_within_their_types(stage):
     key = {"schema": fields("shop.Key", id=of("int32")), "payload": {"id": after["int"]}}
     keys, values = converted([json.dumps(each).encode() for each in (key, value)])
     source = OwnSource(stage, {"customers": [{"key": keys[0], "value": each} for each in values]})
-    copy = source.copy("--mask name --mask after --mask to --mask @key")
+    masks = "--mask name --mask after --mask to --mask @key"
+    copy = source.copy(masks, source.proposal(masks))
     says(copy, "to fit int8, int16 or Year")
     same(copy.containing(EMAIL), [])
 
@@ -135,3 +136,21 @@ def test_schemas_stay_intact_and_values_within_their_types(stage):
     before, found = payload(values[1])["after"], payload(of_binary[1])["after"]
     same({name: it for name, it in found.items() if it == before[name] or not COLUMNS[name][2](it)}, {})
     same((payload(binary.key), payload(binary.value)["op"]), ({"id": found["int"]}, "c"))
+
+
+def test_names_that_are_data_are_masked_in_the_schema_too(stage):
+    def document(address):
+        """Is what a connector writes that infers each record's schema from a JSON document."""
+        roles = fields(f"roles_{address}", **{address: of("string")})
+        return json.dumps({"schema": fields("Document", roles=roles), "payload": {"roles": {address: "editor"}}})
+
+    addresses = [f"user{n}@corp.test" for n in range(10)]
+    values = [value for value, _ in converted([document(it).encode() for it in addresses])]
+    source = OwnSource(stage, {"documents": [{"value": it} for it in values]})
+    same(source.proposal("--mask-all"), "--keep-names Document roles")
+    for line in ("--mask-all --keep-names Document roles", "--mask roles"):
+        copy = source.copy(line).succeeds()
+        same(copy.containing("@corp.test"), [])
+        masked = [it.value for it in Client(stage.load(copy).bootstrap).records("documents")]
+        # The converter would drop a member that the schema does not have.
+        same([value for value, _ in converted(masked)], masked)

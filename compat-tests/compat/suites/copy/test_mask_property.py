@@ -104,7 +104,7 @@ def check(stage, seed):
         return stage.copy(f"--topic {pattern} --schema-registry {registry.url} {options}", PLAINTEXT, source.bootstrap)
 
     same(readable(copy(".*", "").succeeds(), planted), planted)
-    everything = copy(".*", "--mask-all --keep plan").succeeds()
+    everything = copy(".*", "--mask-all --keep plan --keep-names note secret").succeeds()
     same((seed, readable(everything, [b"basic", *planted])), (seed, [b"basic"]))
     masks = f"--mask-in ({'|'.join(WITH_FIELDS)}).* secret --mask @key --mask @header.by"
     same((seed, readable(copy("|".join(FORMATS), masks).succeeds(), planted)), (seed, []))

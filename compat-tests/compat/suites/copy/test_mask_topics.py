@@ -1,6 +1,7 @@
 """Masks for single topics, numeric keys, and what the command reports. Each case has its own Ottla as the source."""
 
 import json
+import re
 
 from confluent_kafka import Producer
 from confluent_kafka.admin import NewTopic
@@ -29,10 +30,17 @@ class OwnSource(Client):
         for name, records in topics.items():
             write(producer, name, records)
 
-    def copy(self, line):
+    def copy(self, line, pasted=""):
         key = self.stage.directory() / "key"
         key.write_text("a fixed key, so that chance decides nothing")
-        return self.stage.copy(f"--topic .* --mask-key-file {key} {line}", PLAINTEXT, self.bootstrap)
+        return self.stage.copy(f"--topic .* --mask-key-file {key} {line}", PLAINTEXT, self.bootstrap, pasted=pasted)
+
+    def proposal(self, line):
+        """Returns the option that a copy prints when it fails because of undeclared names."""
+        failed = self.copy(line).fails("may be fields or data")
+        same(failed.files(), {})
+        (option,) = re.findall(r"(?m)^  (--keep-names.*)$", failed.output)
+        return option
 
 
 def says(copy, *texts):
@@ -57,14 +65,21 @@ def test_errors_name_the_option_to_use(stage):
     source.copy("--mask email --mask @key").fails("counts-0", "--mask-in TOPICS FIELD")
     source.copy("--mask-in users email").fails("Add --mask-in users @key")
     source.copy("--mask-in order email").fails("--mask-in order email matches none of the copied topics")
-    source.copy("--mask-in orders Email").fails("--mask-in orders Email matched nothing", "Add a mask for email")
+    source.copy("--mask-in orders emial").fails("--mask-in orders emial matched nothing", "Check the spelling")
     same(source.copy("--mask-in ( email").process.wait(TIMEOUT.seconds), 2)
 
 
+def test_a_mask_matches_in_any_letter_case(stage):
+    other = {"value": json.dumps({"Email": EMAIL}), "headers": [("TO", EMAIL)]}
+    copy = OwnSource(stage, {"users": [USER, other]}).copy("--mask email --mask @header.to")
+    says(copy, "email in 2 of 2 records")
+    same(copy.containing(EMAIL), [])
+
+
 def test_a_topic_without_a_match_is_reported(stage):
-    source = OwnSource(stage, {"users": [USER], "legacy": [{"value": '{"EMAIL": "bob@corp.test"}'}], "empty": []})
-    says(source.copy("--mask email"), "  nothing in topic legacy\n", "EMAIL is not masked in topic legacy")
-    last = source.copy("--mask email --mask EMAIL").succeeds().output.splitlines()[-1]
+    source = OwnSource(stage, {"users": [USER], "legacy": [{"value": '{"mail": "bob@corp.test"}'}], "empty": []})
+    says(source.copy("--mask email"), "  nothing in topic legacy\n")
+    last = source.copy("--mask email --mask mail").succeeds().output.splitlines()[-1]
     assert last.startswith("The mask email matched nothing in topic legacy."), last
     source.copy("--mask-in users email --mask-in legacy email").fails("--mask-in legacy email matched nothing")
 

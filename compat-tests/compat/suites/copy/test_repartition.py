@@ -69,7 +69,7 @@ def test_a_streams_join_has_as_many_results_in_the_copy_as_in_the_source(stage):
     fill(source, "users", events(100, 100) + deleted)
     orders = events(600, 120, PAST_MS + 1000)
     fill(source, "orders", [order | {"key": None, "partition": n % 6} for n, order in enumerate(orders)])
-    moved = copy_of(stage, source, "--topic users|orders --mask-all")
+    moved = copy_of(stage, source, "--topic users|orders --mask-all --keep-names email n padding")
     loaded = stage.load(moved).bootstrap
     same(moved.containing("@mail.test"), [])
     same(joined(stage, 600, [source.bootstrap, loaded]), [450, 450])

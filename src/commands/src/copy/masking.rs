@@ -11,14 +11,15 @@ use super::progress::note;
 use super::record::{MaskedRecord, Record, Run};
 use super::schemas::is_plausible;
 use super::secret::read_secret;
-use crate::doctor::text::{option, printable};
+use crate::doctor::text::{option, printable, quoted};
 use crate::words::counted;
 use ottla_client::Error;
 use ottla_record::schema_id::Side;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub(crate) const DETAILS_FILE: &str = "masking.txt";
+const KEEP_NAMES: &str = "--keep-names";
 
 /// One `--mask` or `--mask-in`.
 struct Mask {
@@ -54,13 +55,14 @@ pub(super) struct Masking {
     all: Option<MaskAll>,
     /// The state of `all` for each thread.
     threads: Vec<Option<MaskAll>>,
-    /// The maskers of the topics get the secret from this one.
+    /// The maskers of the topics get the secret and the accepted names from this one.
     template: Masker,
-    names: Arc<Names>,
     has_registry: bool,
     topics: BTreeMap<String, Masker>,
     /// The values that `masks` have selected. Those that only `all` masks are not searched for.
     originals: Originals,
+    /// The first error that masking the name of a field may have caused. It counts only if no names are proposed.
+    deferred: Option<CopyError>,
 }
 
 impl Masking {
@@ -76,13 +78,14 @@ impl Masking {
             None => ottla_security::random::<32>().to_vec(),
         };
         // Mistakes in the options are reported before connecting.
-        let template =
+        let mut template =
             Masker::new(&Vec::from_iter(masks.iter().map(|it| &it.field)), &secret).map_err(CopyError::Mask)?;
+        template.names = Arc::new(Names::new(options.keep_names.as_deref()));
         let has_registry = options.schema_registry.is_some();
         let all = options.mask_all.then(|| MaskAll::new(&options.keep)).transpose().map_err(CopyError::Mask)?;
         let threads = Vec::from_iter((0..pool::threads()).map(|_| all.as_ref().map(MaskAll::fork)));
-        let (names, topics, originals) = Default::default();
-        Ok(Some(Masking { masks, all, threads, template, names, has_registry, topics, originals }))
+        let (topics, originals, deferred) = Default::default();
+        Ok(Some(Masking { masks, all, threads, template, has_registry, topics, originals, deferred }))
     }
 
     /// Gives each topic its masks. Fails if a mask applies to none.
@@ -109,12 +112,6 @@ impl Masking {
         self.all.is_some() || !self.topics[topic].tally.matches.is_empty()
     }
 
-    /// Sets the names in JSON that are fields.
-    pub(super) fn use_names(&mut self, names: Names) {
-        self.names = Arc::new(names);
-        self.topics.values_mut().for_each(|masker| masker.names = self.names.clone());
-    }
-
     pub(super) fn set_record_count(&mut self, topic: &str, records: usize) {
         self.topics.get_mut(topic).expect("only planned topics are written").tally.records = records as u64;
     }
@@ -134,7 +131,8 @@ impl Masking {
         let has_registry = self.has_registry;
         let work = |all: &mut Option<MaskAll>, (masker, run)| MaskedRun::of(masker, all.as_mut(), run, has_registry);
         pool::map(&mut self.threads, jobs, work, |outcome| {
-            let MaskedRun { originals, masked, window_bytes, masker: fork } = outcome?;
+            let MaskedRun { originals, masked, window_bytes, masker: fork, deferred } = outcome?;
+            self.deferred = self.deferred.take().or(deferred);
             let topic = &originals.partition.topic;
             let masker = self.topics.get_mut(topic).expect("only planned topics are written");
             masker.tally.merge(fork.tally);
@@ -161,9 +159,22 @@ impl Masking {
         &self.originals
     }
 
-    /// Writes the details to the copy. Fails if a mask's field or header has occurred in no record, which suggests a typo.
-    pub(super) fn finish(&self, dir: &mut Directory) -> Result<Summary> {
+    /// Writes the details to the copy. Fails if the user has to choose the names that stay, or if a mask's field or header
+    /// has occurred in no record, which suggests a typo.
+    pub(super) fn finish(&mut self, dir: &mut Directory) -> Result<Summary> {
         let report = Report(self.topics.iter().map(|(topic, masker)| (topic.as_str(), &masker.tally)).collect());
+        if let Some((topics, names)) = report.proposed_names() {
+            note(&format!(
+                "No registered schema or option declares the names below, which are frequent in {topics}. Remove those \
+                 that are data, such as people, and add the option to the command. Its names stay readable, and the \
+                 others are masked."
+            ));
+            note(&format!("  {}", keep_names_option(&names)));
+            return Err(CopyError::Mask(MaskError::UndeclaredNames));
+        }
+        if let Some(error) = self.deferred.take() {
+            return Err(error);
+        }
         let is_unmatched = |it: &&Mask| it.field != mask::KEY && self.counts(it).all(|count| count == 0);
         let unmatched = Vec::from_iter(self.masks.iter().filter(is_unmatched));
         if !unmatched.is_empty() {
@@ -172,7 +183,7 @@ impl Masking {
             let options = unmatched.into_iter().map(Mask::option).collect();
             return Err(CopyError::Mask(MaskError::Unmatched { options, has_wildcards }));
         }
-        let (mut lines, mut details, mut warnings) = match &self.all {
+        let (mut lines, details, mut warnings) = match &self.all {
             Some(all) => {
                 (summary_of_all(&report), report.kept_by_topic(), all.unmatched().map(unmatched_keep).collect())
             }
@@ -181,21 +192,10 @@ impl Masking {
         warnings.extend(report.warnings());
         lines.extend(report.named(|tally| tally.has_masked_names).map(|topics| {
             format!(
-                "In {topics}, names in JSON were masked too, because they may be data. If one is a rare field, \
-                 --mask NAME shows the name and hides its values."
+                "In {topics}, names in JSON were masked too, because they may be data. If one is a field, \
+                 add it to --keep-names."
             )
         }));
-        let names = self.names.stayed();
-        lines.extend((!names.is_empty()).then(|| {
-            format!(
-                "In masked JSON, {} stayed, which many records have. Check in {DETAILS_FILE} that none is a \
-                 person's.",
-                counted(names.len(), "name")
-            )
-        }));
-        details.extend(
-            (!names.is_empty()).then(|| format!("Names that stayed, as fields of many records: {}", names.join(", "))),
-        );
         dir.write(DETAILS_FILE, &String::from_iter(details.iter().map(|line| printable(line) + "\n")))?;
         Ok(Summary { lines, warnings })
     }
@@ -225,21 +225,31 @@ struct MaskedRun<'a> {
     window_bytes: Vec<usize>,
     /// The tally and the replaced values of this masker cover only this run.
     masker: Masker,
+    deferred: Option<CopyError>,
 }
 
 impl<'a> MaskedRun<'a> {
     fn of(mut masker: Masker, mut all: Option<&mut MaskAll>, originals: Run<'a>, has_registry: bool) -> Result<Self> {
         let (mut masked, mut window_bytes) = (originals.like(), Vec::with_capacity(originals.len()));
-        let mut headers = Vec::new();
+        let (mut headers, mut deferred) = (Vec::new(), None);
         for index in 0..originals.len() {
             let record = originals.record(index, &mut headers);
-            let new = mask_record(&mut masker, all.as_deref_mut(), &record).map_err(failed(&record, has_registry))?;
+            let new = match mask_record(&mut masker, all.as_deref_mut(), &record) {
+                Err(cause @ (MaskError::Revealed(_) | MaskError::BreaksSchema { .. }))
+                    if !masker.tally.candidates.is_empty() =>
+                {
+                    // The copy fails in any case. It continues without this record's contents, to find all names.
+                    deferred.get_or_insert_with(|| failed(&record, has_registry)(cause));
+                    Masked { key: None, window_bytes: 0, value: None, headers: vec![None; record.headers.len()] }
+                }
+                outcome => outcome.map_err(failed(&record, has_registry))?,
+            };
             let headers = record.headers.iter().zip(&new.headers).map(|((name, _), it)| (*name, it.as_deref()));
             let payloads = [new.key.as_deref(), new.value.as_deref()];
             masked.push(&Record { payloads, headers: &Vec::from_iter(headers), ..record });
             window_bytes.push(new.window_bytes);
         }
-        Ok(MaskedRun { originals, masked, window_bytes, masker })
+        Ok(MaskedRun { originals, masked, window_bytes, masker, deferred })
     }
 }
 
@@ -269,6 +279,14 @@ fn failed(record: &Record<'_>, has_registry: bool) -> impl FnOnce(MaskError) -> 
         let advice = cause.advice(&partition.topic, has_registry);
         CopyError::MaskRecord { partition: partition.clone(), offset, cause: Box::new(cause), advice }
     }
+}
+
+/// A name that begins with a dash needs an option of its own.
+fn keep_names_option(names: &BTreeSet<&str>) -> String {
+    let (dashed, others): (Vec<&str>, Vec<&str>) = names.iter().partition(|name| name.starts_with('-'));
+    let others = String::from_iter(others.into_iter().map(|name| format!(" {}", quoted(name))));
+    let dashed = String::from_iter(dashed.into_iter().map(|name| format!(" {}", option(KEEP_NAMES, name))));
+    format!("{KEEP_NAMES}{others}{dashed}")
 }
 
 fn unmatched_keep(keep: &str) -> String {
@@ -318,7 +336,8 @@ fn summary_of_all(report: &Report<'_>) -> Vec<String> {
         report.with_kept_values().map(|topics| format!("  Kept as a whole: the values without fields in {topics}")),
     );
     lines.push(
-        "  Also readable: schemas, the records' timestamps, and the names of topics, groups, headers and fields"
+        "  Also readable: registered schemas, the records' timestamps, and the names of topics, groups, headers and \
+         declared fields"
             .to_owned(),
     );
     lines
@@ -332,6 +351,13 @@ mod tests {
     fn an_unmatched_list_gets_a_hint_to_repeat_the_option() {
         assert!(unmatched_keep("a,b").ends_with(" matched nothing. Repeat the option for each field."));
         assert!(unmatched_keep("a").starts_with("--keep a matched nothing. Write the path from the root"));
+    }
+
+    #[test]
+    #[cfg(unix)]
+    fn proposed_names_are_one_word_each() {
+        let names = BTreeSet::from(["id", "Ann Lee", "$(x)", "--to", "a,b"]);
+        assert_eq!(keep_names_option(&names), "--keep-names '$(x)' 'Ann Lee' a,b id --keep-names=--to");
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! `plan`, `offsets`, `groups`, `estimate` and `last` decide what is copied. `reader` fetches from all brokers at once,
 //! with a `cursor` for each partition. `transfer` hands the records to `schemas` and `catalog`, which collect their
 //! schemas, and through `masking` to `writer`, which puts each as a `line` into the `directory`. `seed` describes the
-//! result. Before that, `survey` samples the topics for `mask`, and afterwards `leaks` searches the files. One task owns
+//! result. Afterwards, `leaks` searches the files. One task owns
 //! all state, a second thread receives the responses, and the `pool` masks and searches.
 //!
 //! Invariants
@@ -42,7 +42,6 @@ mod secret;
 mod seed;
 mod settings;
 mod spool;
-mod survey;
 mod times;
 mod transfer;
 mod withheld;
@@ -144,10 +143,6 @@ async fn copy(options: &Options, progress: &Progress) -> Result<()> {
     if let Slice::Last(count) = options.slice {
         last::find_starts(source, &mut topics, count).await?;
     }
-    if let Some(masking) = &mut masking {
-        let masked = Vec::from_iter(topics.iter_mut().filter(|it| masking.applies_to(&it.name)));
-        masking.use_names(survey::find_fields(source, masked, schemas.as_mut()).await?);
-    }
 
     let writers = transfer::run(source, &mut topics, schemas.as_mut(), masking.as_mut(), &mut output).await?;
     groups::clamp(&mut groups.seeded, &topics);
@@ -169,7 +164,7 @@ async fn copy(options: &Options, progress: &Progress) -> Result<()> {
         masking.iter_mut().for_each(|it| it.set_record_count(&topic.name, written.records));
         files.push(leaks::TopicFiles { topic: topic.name.clone(), files: written.files, schemas: known.resolved });
     }
-    let mut summary = masking.as_ref().map_or(Ok(Summary::default()), |it| it.finish(&mut output.dir))?;
+    let mut summary = masking.as_mut().map_or(Ok(Summary::default()), |it| it.finish(&mut output.dir))?;
     summary.warnings.splice(..0, unknown_schemas);
     match &mut schemas {
         Some(schemas) => schemas.finish(omissions, allowed).await?,

@@ -31,6 +31,8 @@ pub struct Options {
     pub mask_all: bool,
     /// The fields that `mask_all` leaves readable.
     pub keep: Vec<String>,
+    /// The names that stay in masked JSON. Without a list, frequent undeclared names fail the copy.
+    pub keep_names: Option<Vec<String>>,
     pub repartition: Repartition,
     pub allow_readable: Vec<String>,
 }

@@ -6,6 +6,7 @@
 //! - A decimal keeps its precision and scale, and a time or `Interval` its unit or layout.
 //! - `Bits` stay within their length, so different values can become equal.
 //! - An `Enum` or `EnumSet` gets its first value, `Json` keeps its structure, and `Xml` becomes one element.
+//!   For an exhaustive rewriter, the list of allowed values is a name. If that is replaced, it becomes the only value.
 //! - A geometry becomes the point (0, 0) with the same `srid`, and a sparse vector keeps its indexes.
 
 use std::collections::HashMap;
@@ -23,18 +24,35 @@ const ORIGIN: &str = "AQEAAAAAAAAAAAAAAAAAAAAAAAAA";
 const YEARS: RangeInclusive<i64> = 1901..=2155;
 /// The first symbol replaces each value of an enum, so a longer one could inflate a record without bound.
 const SYMBOL_BYTES_MAX: usize = 255;
+/// The rewriter gets the list of symbols for each value, so a longer one could take quadratic time.
+const SYMBOLS_BYTES_MAX: usize = 1024;
+pub(super) const VARIABLE_SCALE_DECIMAL: &str = "io.debezium.data.VariableScaleDecimal";
+/// The parameters that define a type. Others can repeat a field's name, its comment or its default.
+const TYPE_PARAMETERS: [&str; 6] = [
+    "scale",
+    "length",
+    "connect.decimal.precision",
+    "__debezium.source.column.type",
+    "__debezium.source.column.length",
+    "__debezium.source.column.scale",
+];
 
 pub(super) enum Type {
     /// The rules for JSON without a schema apply.
     Plain,
-    /// A scalar that says how to read other values, such as a scale or the name of a type. It always stays.
+    /// A scalar that says how to read other values, such as a scale. It always stays.
     Structural,
+    /// In a schema, the name of a field or a type, or the list of an enum's symbols.
+    Name,
     /// A schema, or the list of a struct's fields.
     Schema,
     Parameters,
     /// A part of a schema that can hold data. A scalar stays unless it is selected by its own name.
     Annotation,
+    /// Its names come from the record, so they may be data.
     Struct(HashMap<String, Type>),
+    /// An object of two members whose names belong to the format.
+    Pair(Box<[(&'static str, Type); 2]>),
     Array(Box<Type>),
     /// An object, or an array of pairs if the keys are not strings. It holds an `Entry`.
     Map(Box<Type>),
@@ -61,6 +79,10 @@ pub(super) enum Type {
     Interval,
     Json,
     Xml,
+    Enum {
+        first: String,
+        allowed: String,
+    },
     /// Every value gets this replacement.
     Constant(String),
     Coordinate,
@@ -92,10 +114,10 @@ impl Type {
 
     fn parse_struct(name: &str, schema: &Members) -> Option<Type> {
         let Json::Array(fields) = schema.get("fields")? else { return None };
-        let logical = name.strip_prefix("io.debezium.data.").unwrap_or_default();
-        if logical == "VariableScaleDecimal" {
+        if name == VARIABLE_SCALE_DECIMAL {
             return Some(Type::VariableScaleDecimal);
         }
+        let logical = name.strip_prefix("io.debezium.data.").unwrap_or_default();
         let (is_geometry, is_sparse) = (logical.starts_with("geometry."), logical.starts_with("Sparse"));
         let field = |field| {
             let name = text(field, "field")?;
@@ -113,8 +135,7 @@ impl Type {
     }
 
     fn logical(name: &str, parameters: &Json) -> Option<Type> {
-        let packages = ["org.apache.kafka.connect.data.", "io.debezium.time.", "io.debezium.data."];
-        Some(match packages.iter().find_map(|package| name.strip_prefix(package))? {
+        Some(match logical_name(name)? {
             "Decimal" => Type::Decimal { scale: text(parameters, "scale")?.parse().ok()? },
             "Date" => Type::Date,
             "Time" => Type::Time { per_second: 1000 },
@@ -129,7 +150,10 @@ impl Type {
             "Bits" => Type::Bits { length: text(parameters, "length")?.parse().ok()? },
             "Json" => Type::Json,
             "Xml" => Type::Xml,
-            "Enum" | "EnumSet" => Type::Constant(first_symbol(text(parameters, "allowed")?)?),
+            "Enum" | "EnumSet" => {
+                let allowed = text(parameters, "allowed")?;
+                Type::Enum { first: first_symbol(allowed)?, allowed: allowed.to_owned() }
+            }
             _ => return None,
         })
     }
@@ -138,22 +162,21 @@ impl Type {
         Type::Map(Box::new(Type::Entry(Box::new([keys, values]))))
     }
 
-    pub(super) fn pair(fields: [(&str, Type); 2]) -> Type {
-        Type::Struct(HashMap::from(fields.map(|(name, kind)| (name.to_owned(), kind))))
+    pub(super) fn pair(members: [(&'static str, Type); 2]) -> Type {
+        Type::Pair(Box::new(members))
     }
 
     /// Returns the type of a member of a `Schema` or of its `Parameters`. It is `Plain` if Connect writes no such member.
     pub(crate) fn in_schema(&self, name: &str) -> &Type {
         match (self, name) {
-            (Type::Schema, "type" | "optional" | "name" | "version" | "field") => &Type::Structural,
+            (Type::Schema, "type" | "optional" | "version") => &Type::Structural,
+            (Type::Schema, "name" | "field") => &Type::Name,
             (Type::Schema, "fields" | "items" | "keys" | "values") => &Type::Schema,
             (Type::Schema, "parameters") => &Type::Parameters,
             (Type::Schema, "default" | "doc") => &Type::Annotation,
             (Type::Schema, _) => &Type::Plain,
-            (_, "scale" | "length" | "allowed") => &Type::Structural,
-            _ if ["connect.", "__debezium.", "io.confluent."].iter().any(|it| name.starts_with(it)) => {
-                &Type::Structural
-            }
+            (_, "allowed") => &Type::Name,
+            _ if TYPE_PARAMETERS.contains(&name) => &Type::Structural,
             _ => &Type::Annotation,
         }
     }
@@ -161,7 +184,7 @@ impl Type {
     /// Whether the rewriter gets a value in another form than the record has, or not at all.
     pub(crate) fn is_converted(&self) -> bool {
         use Type::*;
-        matches!(self, Bytes | Bits { .. } | Decimal { .. } | Constant(_) | Coordinate)
+        matches!(self, Bytes | Bits { .. } | Decimal { .. } | Enum { .. } | Constant(_) | Coordinate)
             || matches!(self, Date | Time { .. } | Timestamp { .. } | Interval)
     }
 
@@ -217,6 +240,10 @@ impl Type {
         }
         match self {
             _ if value.is_empty() || !rewriter.is_selected() => rewriter.string(value.as_bytes()),
+            Type::Enum { first, .. } if !rewriter.is_exhaustive() => Ok(Some(first.clone().into_bytes())),
+            Type::Enum { first, allowed } if allowed.len() <= SYMBOLS_BYTES_MAX => {
+                Ok(Some(rewriter.name(allowed).unwrap_or_else(|| first.clone()).into_bytes()))
+            }
             Type::Constant(constant) => Ok(Some(constant.clone().into_bytes())),
             Type::Float | Type::Unbounded
                 if matches!(value.trim_start_matches('-'), "NaN" | "Infinity" | "infinity") =>
@@ -255,6 +282,12 @@ impl Type {
             _ => rewriter.bytes(value),
         }
     }
+}
+
+/// Returns the name without its package, if it is that of a logical type of Connect or Debezium.
+pub(super) fn logical_name(name: &str) -> Option<&str> {
+    let packages = ["org.apache.kafka.connect.data.", "io.debezium.time.", "io.debezium.data."];
+    packages.iter().find_map(|package| name.strip_prefix(package))
 }
 
 fn text<'a>(object: &'a Json, name: &str) -> Option<&'a str> {

@@ -1,8 +1,9 @@
 //! Replaces values in JSON text. Spacing, escapes, the spelling of numbers and repeated names are kept.
 
 use std::cell::LazyCell;
+use std::collections::BTreeMap;
 
-use super::connect::Type;
+use super::connect::{Type, VARIABLE_SCALE_DECIMAL, logical_name};
 use crate::Invalid;
 use crate::json_text::{self, Dialect, Token};
 use crate::rewrite::{Rewriter, Unreadable};
@@ -12,7 +13,8 @@ pub fn rewrite(payload: &[u8], rewriter: &mut impl Rewriter) -> Result<Vec<u8>, 
     walk(payload, rewriter, false)
 }
 
-/// Like [`rewrite`], but in Kafka Connect's envelope, at any depth, the schema stays and gives the payload its types.
+/// Like [`rewrite`], but in Kafka Connect's envelope, at any depth, the schema gives the payload its types.
+/// A name that is replaced in the payload is replaced in the schema too.
 pub fn rewrite_connect(payload: &[u8], rewriter: &mut impl Rewriter) -> Result<Vec<u8>, Unreadable> {
     walk(payload, rewriter, true)
 }
@@ -23,7 +25,8 @@ fn walk(payload: &[u8], rewriter: &mut impl Rewriter, finds_envelopes: bool) -> 
     let writes = !rewriter.only_reads();
     // Pseudonyms are longer than most values.
     let out = String::with_capacity(if writes { text.len() + text.len().min(1024) } else { 0 });
-    let mut walker = Walker { rewriter, finds_envelopes, writes, text, rest: &tokens, written: 0, out };
+    let renamed = BTreeMap::new();
+    let mut walker = Walker { rewriter, finds_envelopes, writes, text, rest: &tokens, renamed, written: 0, out };
     walker.value(&Type::Plain)?;
     Ok(if writes { (walker.out + &text[walker.written..]).into_bytes() } else { Vec::new() })
 }
@@ -35,6 +38,8 @@ struct Walker<'a, R> {
     writes: bool,
     text: &'a str,
     rest: &'a [Token<'a>],
+    /// The replacements of the names in embedded schemas, by the start of their tokens.
+    renamed: BTreeMap<usize, String>,
     /// Where the last replaced token ends.
     written: usize,
     out: String,
@@ -64,7 +69,7 @@ impl<'a, R: Rewriter> Walker<'a, R> {
     /// `start` begins with `token`, the opening bracket.
     fn container(&mut self, token: &str, mut start: &'a [Token<'a>], kind: &Type) -> Result<(), Unreadable> {
         let text = self.text;
-        let described = if token == "{" && self.finds_envelopes { self_described(text, self.rest, kind) } else { None };
+        let described = if token == "{" && self.finds_envelopes { self.self_described(kind) } else { None };
         let kind = described.as_ref().unwrap_or(kind);
         let declared = LazyCell::new(move || schema_type(text, take_value(&mut start)?));
         let mut index = 0;
@@ -79,6 +84,81 @@ impl<'a, R: Rewriter> Walker<'a, R> {
         self.take().map(drop)
     }
 
+    /// Returns the type of the object that has just begun, if one of its members describes the other.
+    fn self_described(&mut self, kind: &Type) -> Option<Type> {
+        match kind {
+            Type::Plain => {
+                let mut schema = one_of_two(self.rest, "schema", "payload")?;
+                let payload = schema_type(self.text, schema)?;
+                if self.writes {
+                    self.rewriter.enter(&["payload"]);
+                    self.rename_in_schema(&mut schema, &[]);
+                    self.rewriter.leave();
+                }
+                Some(Type::pair([("schema", Type::Schema), ("payload", payload)]))
+            }
+            Type::VariableScaleDecimal => {
+                let scale = one_of_two(self.rest, "scale", "value")?.first()?.text.parse().ok()?;
+                Some(Type::pair([("scale", Type::Structural), ("value", Type::Decimal { scale })]))
+            }
+            _ => None,
+        }
+    }
+
+    /// Takes a schema, or a list of them, from `tokens`, and fills `renamed`. The rewriter gets each name at its path in
+    /// the payload, so that it decides as it does there. `fixed` are names of fields that belong to the format.
+    fn rename_in_schema(&mut self, tokens: &mut &'a [Token<'a>], fixed: &[&str]) -> Option<()> {
+        match tokens.split_off_first()?.text {
+            "{" => {}
+            "[" => {
+                while tokens.first()?.text != "]" {
+                    self.rename_in_schema(tokens, fixed)?;
+                }
+                return tokens.split_off_first().map(drop);
+            }
+            _ => return Some(()),
+        }
+        // Connect writes a field's name after its inner schemas, so those have to wait.
+        let (mut field, mut inner) = (None, Vec::new());
+        let mut fixed_inside: &[&str] = &[];
+        while let Some(member) = tokens.split_off_first().filter(|it| it.text != "}") {
+            let (member, value) = (member.unquoted(), take_value(tokens)?);
+            match (&*member, value) {
+                ("field", [name]) if fixed.contains(&&*name.unquoted()) => {}
+                ("field", [name]) => {
+                    self.rename(name);
+                    field = Some(name);
+                }
+                ("name", [name]) if name.unquoted() == VARIABLE_SCALE_DECIMAL => fixed_inside = &["scale", "value"],
+                ("name", [name]) if logical_name(&name.unquoted()).is_some() => {}
+                ("name" | "fields" | "items" | "keys" | "values", _) => inner.push((member == "name", value)),
+                ("parameters", _) if self.rewriter.is_exhaustive() => {
+                    let allowed = value.windows(2).filter(|pair| pair[0].unquoted() == "allowed");
+                    inner.extend(allowed.map(|pair| (true, &pair[1..])));
+                }
+                _ => {}
+            }
+        }
+        let field = field.filter(|_| !inner.is_empty());
+        field.inspect(|name| self.rewriter.enter(&[&name.unquoted()]));
+        for (is_name, mut value) in inner {
+            match value {
+                [name] if is_name => self.rename(name),
+                _ => _ = self.rename_in_schema(&mut value, fixed_inside),
+            }
+        }
+        field.inspect(|_| self.rewriter.leave());
+        Some(())
+    }
+
+    fn rename(&mut self, name: &Token<'_>) {
+        if name.text.starts_with('"')
+            && let Some(new) = self.rewriter.name(&name.unquoted())
+        {
+            self.renamed.insert(start_of(name.text, self.text), new);
+        }
+    }
+
     /// If the object is a schema, `declared` is the type that it describes.
     #[inline(always)]
     fn member(
@@ -89,14 +169,22 @@ impl<'a, R: Rewriter> Walker<'a, R> {
         let quoted = self.take()?;
         let name = quoted.unquoted();
         let (new, kind) = match object {
-            Type::Struct(fields) if fields.contains_key(&*name) => (None, &fields[&*name]),
-            Type::Schema | Type::Parameters => (None, object.in_schema(&name)),
+            Type::Pair(members) => (None, &members[usize::from(name != members[0].0)].1),
+            Type::Struct(fields) => {
+                (self.rewriter.name(&name).map(String::into_bytes), fields.get(&*name).unwrap_or(&Type::Plain))
+            }
+            Type::Schema | Type::Parameters => match (object, object.in_schema(&name)) {
+                (_, kind @ Type::Plain) | (Type::Parameters, kind @ Type::Annotation) => {
+                    (self.rewriter.name(&name).map(String::into_bytes), kind)
+                }
+                (_, kind) => (None, kind),
+            },
             Type::Map(entry) => (self.rewriter.map_key(name.as_bytes())?, entry.item(1)),
             _ => (self.rewriter.name(&name).map(String::into_bytes), &Type::Plain),
         };
         self.write_string(quoted.text, new);
         // The rewriter must not count a field as selected if it stays as it is.
-        if matches!(kind, Type::Structural | Type::Schema | Type::Parameters) {
+        if matches!(kind, Type::Structural | Type::Name | Type::Schema | Type::Parameters) {
             return self.value(kind);
         }
         let kind = match kind {
@@ -123,6 +211,10 @@ impl<'a, R: Rewriter> Walker<'a, R> {
         }
         match token {
             _ if matches!(kind, Type::Structural) => {}
+            _ if matches!(kind, Type::Name) => {
+                let new = self.renamed.remove(&start_of(token, self.text));
+                self.write_string(token, new.map(String::into_bytes));
+            }
             _ if matches!(kind, Type::Annotation)
                 && !(self.rewriter.is_exhaustive() && self.rewriter.is_selected()) =>
             {
@@ -161,21 +253,6 @@ impl<'a, R: Rewriter> Walker<'a, R> {
             self.written = start + token.len();
             write(&mut self.out);
         }
-    }
-}
-
-/// Returns the type of an object in which one member describes the other. `members` follows the opening brace.
-fn self_described(text: &str, members: &[Token<'_>], kind: &Type) -> Option<Type> {
-    match kind {
-        Type::Plain => {
-            let payload = schema_type(text, one_of_two(members, "schema", "payload")?)?;
-            Some(Type::pair([("schema", Type::Schema), ("payload", payload)]))
-        }
-        Type::VariableScaleDecimal => {
-            let scale = one_of_two(members, "scale", "value")?.first()?.text.parse().ok()?;
-            Some(Type::pair([("scale", Type::Structural), ("value", Type::Decimal { scale })]))
-        }
-        _ => None,
     }
 }
 

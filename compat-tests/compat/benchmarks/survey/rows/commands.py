@@ -53,9 +53,12 @@ def copying(stage: Stage) -> tuple[Path, list[str | Path]]:
     return target, ["copy", "--bootstrap-server", stage.server.address, "--topic", topic, "--to", target]
 
 
+ORDER_NAMES = ["id", "cents", "status", "customer", "email", "note"]
+
+
 @ROWS.add("copy: N records of 250 B", RECORDS, masking=[])
 @ROWS.add("copy: N records of 250 B, with --mask", RECORDS, masking=["--mask", "email"])
-@ROWS.add("copy: N records of 250 B, with --mask-all", RECORDS, masking=["--mask-all"])
+@ROWS.add("copy: N records of 250 B, with --mask-all", RECORDS, masking=["--mask-all", "--keep-names", *ORDER_NAMES])
 def copy(stage: Stage, masking: list[str]) -> Step:
     target, command = copying(stage)
     if masking:

@@ -37,6 +37,7 @@ pub(crate) enum MaskError {
     /// A record that may be valid, but that `--mask-all` cannot rewrite.
     Unsupported(Place, Unreadable),
     KeysMerge,
+    UndeclaredNames,
     /// Holds the option as it was given.
     NoTopic(String),
     /// Holds the options as they were given.
@@ -103,6 +104,10 @@ impl fmt::Display for MaskError {
                  if keys differ only in a boolean, an enum or the case of a UUID, or if their times run out of \
                  replacements",
             ),
+            MaskError::UndeclaredNames => f.write_str(
+                "Names in the masked JSON may be fields or data. Add --keep-names as shown above, or without names to \
+                 mask them all",
+            ),
             MaskError::SchemaIdHeader(name) => {
                 write!(f, "--mask @header.{name} is not allowed: deserializers need this header to find the schema")
             }
@@ -135,7 +140,7 @@ impl fmt::Display for MaskError {
                     "Repeat the option for each field, and write a path as customer.email, without wildcards or array \
                      indexes"
                 } else {
-                    "Check the spelling: names are case-sensitive"
+                    "Check the spelling"
                 })
             }
         }

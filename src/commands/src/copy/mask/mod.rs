@@ -9,12 +9,13 @@
 //!
 //! - `email` selects the fields of that name at any depth, and `customer.email` those whose path ends so. This applies
 //!   to values, to keys that have a schema, and to keys and headers that are JSON.
-//! - Names are case-sensitive. Avro's aliases, Protobuf's JSON names and the keys of maps count as names, and a name
+//! - Names match in any letter case. Avro's aliases, Protobuf's JSON names and the keys of maps count as names, and a name
 //!   with dots counts as a path. Arrays, unions, and Protobuf's wrappers, `Struct` and `Any` add nothing to a path.
 //! - JSON inside a string or bytes field is searched too, up to 4 such levels.
 //! - In a selected record, array or map, every value is masked. So are the keys of an Avro or Protobuf map, and those
-//!   names in a JSON object or a `Struct` that `names` does not take for fields.
+//!   names in a JSON object or a `Struct` that no registered schema or option declares.
 //! - In Kafka Connect's JSON, the embedded schema keeps its structure, and each value stays within its declared type.
+//!   That schema is part of the record, so it declares no name. A masked name is replaced there too.
 //! - `@key` selects the whole key, and `@header.NAME` a header. With only these, values are not decoded.
 //!
 //! # Pseudonyms
@@ -75,8 +76,8 @@ pub(crate) use self::all::MaskAll;
 pub(crate) use self::error::MaskError;
 use self::error::Place;
 use self::findings::Findings;
+pub(crate) use self::names::Names;
 use self::names::Naming;
-pub(crate) use self::names::{Census, Names};
 use self::pseudonyms::Pseudonyms;
 pub(crate) use self::report::{Report, Tally};
 use self::selection::{Field, equals_ignoring_case};
@@ -158,9 +159,9 @@ impl Masker {
         Masker::with(options, Pseudonyms::new(secret))
     }
 
-    /// Returns a masker for another topic, which shares the secret and what was derived from it.
+    /// Returns a masker for another topic, which shares the secret, what was derived from it, and the names.
     pub(crate) fn with_masks(&self, options: &[impl AsRef<str>]) -> Result<Masker, MaskError> {
-        Masker::with(options, self.pseudonyms.clone())
+        Ok(Masker { names: self.names.clone(), ..Masker::with(options, self.pseudonyms.clone())? })
     }
 
     /// Returns a masker that has seen nothing, for some records of the same topic on another thread.
@@ -185,7 +186,7 @@ impl Masker {
         for option in options.iter().map(AsRef::as_ref) {
             tally.matches.insert(option.to_owned(), 0);
             match option.strip_prefix(HEADER) {
-                Some(name) if Side::BOTH.map(Side::header).contains(&name) => {
+                Some(name) if Side::BOTH.iter().any(|side| equals_ignoring_case(name, side.header())) => {
                     return Err(MaskError::SchemaIdHeader(name.to_owned()));
                 }
                 Some(name) if !name.is_empty() => headers.push(option.to_owned()),
@@ -242,13 +243,11 @@ impl Masker {
 
     fn header(&mut self, name: &[u8], bytes: Option<&[u8]>) -> Result<Option<Vec<u8>>, MaskError> {
         let name = String::from_utf8_lossy(name).into_owned();
-        let mask = self.headers.iter().find(|it| it[HEADER.len()..] == name).cloned();
-        for similar in
-            self.headers.iter().filter(|it| mask.is_none() && equals_ignoring_case(&it[HEADER.len()..], &name))
-        {
-            self.tally.add_spelling(similar, format!("{HEADER}{name}"));
+        let mut mask = None;
+        for matched in header_masks(&self.headers, &name) {
+            self.findings.add_match(matched);
+            mask.get_or_insert_with(|| matched.to_owned());
         }
-        mask.iter().for_each(|mask| self.findings.add_match(mask));
         let part = bytes.map(|bytes| Part { bytes, encoding: None });
         part.map(|part| self.part(part, Place::Header(name), mask.as_deref())).transpose()
     }
@@ -262,8 +261,8 @@ impl Masker {
         };
         let naming = Naming { names: &self.names, masks: &self.fields, vocabulary };
         let (first_original, first_replaced) = (self.findings.originals.len(), self.replaced.len());
-        let mut visitor =
-            Visitor::new(&self.pseudonyms, naming, whole, &mut self.findings.originals, &mut self.replaced);
+        let (originals, candidates) = (&mut self.findings.originals, &mut self.tally.candidates);
+        let mut visitor = Visitor::new(&self.pseudonyms, naming, whole, originals, &mut self.replaced, candidates);
         let masked = rewrite(part, &place, &mut visitor).map_err(unreadable)?.unwrap_or_else(|| part.bytes.to_vec());
         let Visitor { selection, has_fields, has_typed_time, narrowed, has_masked_names, .. } = visitor;
         if json_schema_violation(part, &masked).is_some() {
@@ -281,13 +280,15 @@ impl Masker {
             self.findings.add_clear(place, first_original, has_fields);
         }
         selection.matched.iter().for_each(|mask| self.findings.add_match(mask));
-        for (mask, path) in selection.spellings {
-            self.tally.add_spelling(mask, path);
-        }
         self.tally.narrowed += narrowed;
         self.tally.has_masked_names |= has_masked_names;
         Ok(masked)
     }
+}
+
+/// Returns those of `masks` that select the header `name`.
+fn header_masks<'a>(masks: &'a [String], name: &str) -> impl Iterator<Item = &'a str> {
+    masks.iter().map(String::as_str).filter(move |mask| equals_ignoring_case(&mask[HEADER.len()..], name))
 }
 
 /// From 2^24 on, the bytes of `LongSerializer` begin like a schema id, which the registry may even have.

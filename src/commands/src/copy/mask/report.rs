@@ -1,14 +1,13 @@
-//! Counts what the masks of a topic have matched, and describes that for all topics. No text shows a record's contents.
+//! Counts what the masks of a topic have matched, and describes that for all topics. No text shows a record's values.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_base::words::shortened;
 
 use super::VALUE;
+use super::names::Candidates;
 use crate::words::{counted, some_of};
 
-/// The most other spellings that are remembered for a topic. The keys of a map can supply any number of them.
-const SPELLINGS_MAX: usize = 16;
 /// The most kept fields that are listed for a topic, and the length of each path.
 const KEPT_MAX: usize = 1000;
 const KEPT_BYTES_MAX: usize = 500;
@@ -20,8 +19,6 @@ pub(crate) struct Tally {
     pub records: u64,
     /// For each mask of the topic, the number of records that have its field, key or header.
     pub matches: BTreeMap<String, u64>,
-    /// Masks, each with an unmasked name that differs from it only in case.
-    pub(super) spellings: BTreeSet<(String, String)>,
     /// The number of integers whose usual pseudonym does not fit their type.
     pub(super) narrowed: u64,
     /// Whether a time in a key was masked. Times have so few pseudonyms that they can collide.
@@ -30,8 +27,9 @@ pub(crate) struct Tally {
     pub numeric_keys: u64,
     /// The number of such keys that were masked under that schema.
     pub(super) decoded_keys: u64,
-    /// Whether a name in JSON was taken for data.
+    /// Whether a name in JSON was masked.
     pub has_masked_names: bool,
+    pub candidates: Candidates,
 
     // Only `--mask-all` sets the rest.
     /// The paths of the kept fields, and whether there were too many.
@@ -63,7 +61,7 @@ impl Tally {
     /// Adds the tally of later records.
     pub(crate) fn merge(&mut self, other: Tally) {
         other.matches.into_iter().for_each(|(mask, count)| *self.matches.entry(mask).or_default() += count);
-        other.spellings.into_iter().for_each(|(mask, name)| self.add_spelling(&mask, name));
+        self.candidates.merge(other.candidates);
         other.kept.into_iter().for_each(|(path, kept)| self.add_kept(&path, kept));
         self.records += other.records;
         self.narrowed += other.narrowed;
@@ -98,12 +96,6 @@ impl Tally {
 
     fn counts(&self) -> Vec<String> {
         self.matches.iter().map(|(mask, count)| format!("{mask} in {count}")).collect()
-    }
-
-    pub(super) fn add_spelling(&mut self, mask: &str, name: String) {
-        if self.spellings.len() < SPELLINGS_MAX {
-            self.spellings.insert((mask.to_owned(), name));
-        }
     }
 }
 
@@ -170,14 +162,13 @@ impl Report<'_> {
         self.masks().into_iter().filter_map(line).collect()
     }
 
+    /// Names the topics that have frequent undeclared names, and returns those. They may be data, so no file gets them.
+    pub(crate) fn proposed_names(&self) -> Option<(String, BTreeSet<&str>)> {
+        let topics = self.named(|tally| tally.candidates.proposed(tally.records).next().is_some())?;
+        Some((topics, self.0.iter().flat_map(|(_, tally)| tally.candidates.proposed(tally.records)).collect()))
+    }
+
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let spellings = BTreeSet::from_iter(self.0.iter().flat_map(|(_, tally)| &tally.spellings));
-        let spelling = |pair @ (mask, name): &(String, String)| {
-            let topics = self.named(|tally| tally.spellings.contains(pair))?;
-            Some(format!(
-                "{name} is not masked in {topics}, because it differs from {mask} in case. Add a mask for {name}."
-            ))
-        };
         let narrowed = self.named(|tally| tally.narrowed > 0).map(|topics| {
             format!(
                 "In {topics}, some integers got special replacements to fit int8, int16 or Year. \
@@ -196,14 +187,7 @@ impl Report<'_> {
                  their rows in a table. If that matters, mask only the other fields of the keys."
             )
         });
-        spellings
-            .into_iter()
-            .filter_map(spelling)
-            .chain(narrowed)
-            .chain(ambiguous)
-            .chain(times)
-            .chain(self.losses())
-            .collect()
+        narrowed.into_iter().chain(ambiguous).chain(times).chain(self.losses()).collect()
     }
 
     /// Says where a consumer may not be able to read what `--mask-all` has written.

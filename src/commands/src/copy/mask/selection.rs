@@ -1,7 +1,6 @@
-//! Matches the paths of `--mask` against the current position in a record.
+//! Matches the paths of `--mask` against the current position in a record, in any letter case.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 
 use smallvec::SmallVec;
 
@@ -46,9 +45,8 @@ struct Level<'a> {
     partial: Vec<Partial>,
 }
 
-/// A field that matches in part if case is ignored: its position, how many of its names have matched, and how the record
-/// spells those if that differs from the option.
-type Partial = (usize, usize, Option<String>);
+/// A field that matches in part: its position, and how many of its names have matched.
+type Partial = (usize, usize);
 
 pub(super) struct Selection<'a> {
     fields: &'a [Field],
@@ -58,8 +56,6 @@ pub(super) struct Selection<'a> {
     levels: SmallVec<Level<'a>, 1>,
     /// The masks that have matched, each once.
     pub matched: SmallVec<&'a str, 2>,
-    /// Masks, each with a path that is not selected and differs from it only in case.
-    pub spellings: BTreeSet<(&'a str, String)>,
 }
 
 impl<'a> Selection<'a> {
@@ -70,7 +66,7 @@ impl<'a> Selection<'a> {
         if let Some(whole) = whole {
             matched.push(whole);
         }
-        Selection { fields, whole, depth: 0, levels, matched, spellings: BTreeSet::new() }
+        Selection { fields, whole, depth: 0, levels, matched }
     }
 
     /// Returns the mask that selects the current position, and the name of the innermost field.
@@ -96,27 +92,18 @@ impl<'a> Selection<'a> {
     fn add_level(&mut self, names: &[&str]) {
         let (fields, mut mask) = (self.fields, self.selected().map(|(mask, _)| mask));
         let outer = self.levels.last().filter(|it| it.depth == self.depth).map_or(&[][..], |it| &it.partial);
-        let (mut continued, mut spellings) = (Vec::new(), Vec::new());
+        let mut continued = Vec::new();
         for name in names {
             let mut partial = outer.to_vec();
-            for step in name.as_bytes().split(|byte| *byte == b'.') {
-                let fresh = (0..fields.len()).map(|index| (index, 0, None));
-                for (index, count, path) in std::mem::take(&mut partial).into_iter().chain(fresh) {
+            for step in name.split('.') {
+                let fresh = (0..fields.len()).map(|index| (index, 0));
+                for (index, count) in std::mem::take(&mut partial).into_iter().chain(fresh) {
                     let Field { option, names, .. } = &fields[index];
-                    let path = match path {
-                        None if names[count].as_bytes() == step => None,
-                        _ => match str::from_utf8(step) {
-                            Ok(step) if equals_ignoring_case(&names[count], step) => {
-                                let start = path.unwrap_or_else(|| names[..count].join("."));
-                                Some(if count == 0 { step.to_owned() } else { format!("{start}.{step}") })
-                            }
-                            _ => continue,
-                        },
-                    };
+                    if !equals_ignoring_case(&names[count], step) {
+                        continue;
+                    }
                     if count + 1 < names.len() {
-                        partial.push((index, count + 1, path));
-                    } else if let Some(path) = path {
-                        spellings.push((option.as_str(), path));
+                        partial.push((index, count + 1));
                     } else {
                         mask = Some(option);
                         if !self.matched.contains(&option.as_str()) {
@@ -134,9 +121,6 @@ impl<'a> Selection<'a> {
             Some((_, name)) if name.len() <= NAME_BYTES_MAX => Cow::Owned((*name).to_owned()),
             _ => "".into(),
         };
-        if mask.is_none() {
-            self.spellings.extend(spellings);
-        }
         if mask.is_some() || !continued.is_empty() {
             self.levels.push(Level { depth: self.depth + 1, mask, name, partial: continued });
         }
@@ -157,12 +141,10 @@ impl<'a> Selection<'a> {
     }
 
     fn is_named_in_json(&self, text: &str) -> bool {
-        self.fields.iter().filter_map(|field| field.names.last()).any(|name| {
-            text.match_indices(name.as_str()).any(|(at, _)| {
-                let after = || text[at + name.len()..].trim_start_matches('\\').strip_prefix('"');
-                text[..at].ends_with(['"', '.']) && after().is_some_and(|rest| rest.trim_start().starts_with(':'))
-            })
-        })
+        let ends = text.match_indices('"').filter(|(at, _)| text[at + 1..].trim_start().starts_with(':'));
+        let mut names = ends.filter_map(|(at, _)| text[..at].trim_end_matches('\\').rsplit_once(['"', '.']));
+        let masks = self.fields.iter().filter_map(|field| field.names.last());
+        names.any(|(_, name)| masks.clone().any(|mask| equals_ignoring_case(mask, name)))
     }
 }
 

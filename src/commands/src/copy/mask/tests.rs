@@ -11,8 +11,8 @@ pub(super) const EMAIL: &str = "ann@corp.test";
 pub(super) const UUID: &str = "123e4567-e89b-12d3-a456-426614174000";
 
 pub(super) fn masker(options: &[&str]) -> Masker {
-    let mut names = Names::default();
-    "a b n x id Id @id email other paid region sha256 @key @value".split(' ').for_each(|name| names.add(name));
+    let names =
+        Names::new(Some(&Vec::from_iter("a b n x id Id @id email other paid region sha256 @key @value".split(' '))));
     Masker { names: names.into(), ..Masker::new(options, SECRET).unwrap() }
 }
 
@@ -263,7 +263,7 @@ fn keys_and_headers_must_not_reveal_masked_values() {
 
 #[test]
 fn mistaken_options_are_errors() {
-    for option in ["", "a..b", "@header.", "@header.__value_schema_id"] {
+    for option in ["", "a..b", "@header.", "@header.__value_schema_id", "@header.__KEY_SCHEMA_ID"] {
         assert!(Masker::new(&[option], SECRET).is_err(), "{option}");
     }
     assert!(Masker::new(&["a"], b"short").is_err());
@@ -282,12 +282,28 @@ fn records_are_counted_once_for_each_mask() {
 }
 
 #[test]
-fn unmasked_names_that_differ_only_in_case_are_reported() {
-    let mut masker = masker(&["user.email", "jméno", "id", "ID", "@header.to"]);
-    let value = r#"{"User":{"email":1},"EMAIL":1,"JMÉNO":1,"ID":{"Id":0}}"#;
-    let masked = masker.record(None, plain(value.as_bytes()), &[(b"To", None)]).unwrap();
-    assert_eq!(masked.value.unwrap(), value.as_bytes());
-    assert_eq!(Vec::from_iter(masker.tally.spellings.iter().map(|it| &it.1)), ["@header.To", "JMÉNO", "User.email"]);
+fn a_mask_matches_in_any_letter_case() {
+    let mut masker = masker(&["user.email", "jméno", "id", "ID", "@header.to", "@header.TO"]);
+    let value = r#"{"User":{"eMail":"X"},"EMAIL":"kept","JMÉNO":"X","Id":"X","s":"{\"USER.Email\":\"X\"}"}"#;
+    let masked = masker.record(None, plain(value.as_bytes()), &[(b"To", Some(b"Y"))]).unwrap();
+    assert_eq!(masked.value.unwrap(), value.replace('X', &pseudonym("X")).as_bytes());
+    assert_eq!(masked.headers, [Some(pseudonym("Y").into_bytes())]);
+    assert!(masker.tally.matches.values().all(|count| *count == 1), "{:?}", masker.tally.matches);
+    let quoted = json!({"error": r#"Rejected {"Email":"X"}"#}).to_string();
+    assert_eq!(reason(mask_json(&["email"], &quoted)), Unreadable::EmbeddedJson);
+}
+
+#[test]
+fn frequent_names_in_a_masked_object_are_masked_and_proposed() {
+    let mut masker = Masker::new(&["hours"], SECRET).unwrap();
+    let value = r#"{"week":1,"hours":{"Ann Lee":0}}"#;
+    for _ in 0..60 {
+        let masked = masker.record(None, plain(value.as_bytes()), &[]).unwrap();
+        assert_eq!(masked.value.unwrap(), value.replace("Ann Lee", &pseudonym("Ann Lee")).as_bytes());
+    }
+    masker.tally.records = 60;
+    let report = Report(vec![("shifts", &masker.tally)]);
+    assert_eq!(report.proposed_names(), Some(("topic shifts".to_owned(), ["Ann Lee"].into())));
 }
 
 #[test]

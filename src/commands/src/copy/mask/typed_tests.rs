@@ -78,6 +78,16 @@ fn data_in_or_like_an_envelope_is_masked() {
 }
 
 #[test]
+fn a_name_in_a_masked_struct_is_replaced_in_its_schema_too() {
+    let text = r#"{"schema":{"type":"struct","name":"Row","fields":[{"type":"int8","field":"ann"},
+        {"type":"array","items":{"type":"struct","name":"X","fields":[{"type":"int8","field":"Y"}]},"field":"roles"}]},
+        "payload":{"ann":0,"roles":[{"Y":0}]}}"#;
+    let [original, masked] = [["roles_ann", "ann"].map(str::to_owned), ["roles_ann", "ann"].map(pseudonym)]
+        .map(|[name, field]| text.replace('X', &name).replace('Y', &field));
+    assert_eq!(mask_json(&["roles"], &original).unwrap(), masked);
+}
+
+#[test]
 fn the_schema_of_a_key_reveals_nothing() {
     let key = br#"{"schema":{"type":"int32","name":"shop.customers.Key"},"payload":1}"#;
     let masked = masker(&["table"]).record(plain(key), plain(br#"{"table":"customers"}"#), &[]);

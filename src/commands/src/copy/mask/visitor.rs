@@ -6,7 +6,7 @@ use chrono::{DateTime, NaiveTime};
 use ottla_schema::json;
 use ottla_schema::rewrite::{Rewriter, Unreadable};
 
-use super::names::{Naming, is_data};
+use super::names::{Candidates, Naming, is_data};
 use super::pseudonyms::{self, Pseudonyms};
 use super::selection::Selection;
 use super::values::{Replacements, Values};
@@ -16,7 +16,7 @@ pub(super) const EMBEDDED_MAX: usize = 4;
 
 pub(super) struct Visitor<'a, 'b> {
     /// `None` if values are only recorded.
-    masks: Option<(&'a Pseudonyms, Naming<'a>, &'b mut Replacements)>,
+    masks: Option<(&'a Pseudonyms, Naming<'a>, &'b mut Candidates, &'b mut Replacements)>,
     pub has_masked_names: bool,
     embedded: usize,
     pub selection: Selection<'a>,
@@ -36,9 +36,10 @@ impl<'a, 'b> Visitor<'a, 'b> {
         whole: Option<&'a str>,
         originals: &'b mut Values,
         replaced: &'b mut Replacements,
+        candidates: &'b mut Candidates,
     ) -> Self {
         let selection = Selection::new(naming.masks, whole);
-        Visitor { masks: Some((pseudonyms, naming, replaced)), selection, ..Visitor::recording(originals) }
+        Visitor { masks: Some((pseudonyms, naming, candidates, replaced)), selection, ..Visitor::recording(originals) }
     }
 
     /// Returns a visitor that collects all values in `originals`, without the cost of hashing them.
@@ -119,9 +120,14 @@ impl Rewriter for Visitor<'_, '_> {
     }
 
     fn name(&mut self, name: &str) -> Option<String> {
-        if !self.is_selected()
-            || self.masks.as_ref().map_or_else(|| !is_data(name), |(_, naming, _)| naming.lets_stay(name))
-        {
+        if !self.is_selected() {
+            return None;
+        }
+        let stays = match &mut self.masks {
+            Some((_, naming, candidates, _)) => naming.lets_stay(name, candidates),
+            None => !is_data(name),
+        };
+        if stays {
             return None;
         }
         self.has_masked_names = true;

@@ -5,8 +5,8 @@
 //!
 //! Invariant: a byte of a record reaches the result only if it is kept, or is one of these:
 //! - a schema id that the registry has, on a key or value that the schema decodes;
-//! - the name of a header, a name that a schema declares, or a name in JSON that `names` takes for a field;
-//! - the names and types in a schema of Kafka Connect;
+//! - the name of a header, or a name that a registered schema or an option declares;
+//! - the types in a schema of Kafka Connect, with their scales and lengths;
 //! - shape: nulls, empty values, zeros, the branches of unions, the scales of decimals, and JSON's spacing.
 //!
 //! Bytes that a schema does not explain are removed. A key or value that cannot be decoded is masked as a whole.
@@ -33,8 +33,8 @@ use super::error::Place;
 use super::names::Naming;
 use super::selection::Selection;
 use super::{
-    Encoding, HEADER, KEY, MaskError, Masked, Masker, Part, Schema, json_schema_violation, may_be_long, partition_keys,
-    pseudonyms, rewrite_encoded,
+    Encoding, KEY, MaskError, Masked, Masker, Part, Schema, header_masks, json_schema_violation, may_be_long,
+    partition_keys, pseudonyms, rewrite_encoded,
 };
 
 /// A key almost surely finds a free time within this many salts, while up to half of all times are taken.
@@ -235,7 +235,12 @@ impl MaskAll {
         let whole = match root {
             Root::Key => masker.masks_key.then_some(KEY),
             Root::Value | Root::BareValue => None,
-            Root::Header(name) => masker.headers.iter().map(String::as_str).find(|it| it[HEADER.len()..] == *name),
+            Root::Header(name) => {
+                let mut masks = header_masks(&masker.headers, name);
+                let first = masks.next();
+                named.extend(masks.map(str::to_owned));
+                first
+            }
         };
         self.keeps.start(root);
         let masks = (whole.is_some() || !masker.fields.is_empty()).then(|| Selection::new(&masker.fields, whole));
@@ -253,10 +258,6 @@ impl MaskAll {
         named.extend(visitor.finish().map(str::to_owned));
         result
     }
-}
-
-pub(super) fn without_window(key: Part<'_>) -> Part<'_> {
-    windows::split(key).0
 }
 
 /// Returns the position of the header that names the schema of a decoded key or value, and the part of it that stays.

@@ -10,7 +10,6 @@ use ottla_seed_runner::Seeds;
 use serde_json::{Map, Value, json};
 
 use super::super::tests::PREFIX;
-use super::super::{Census, Names};
 use super::tests::Topic;
 use super::*;
 
@@ -38,15 +37,14 @@ fn no_value_outside_the_kept_fields_is_left_and_the_records_still_decode() {
         let mut source = Source { rng: Rng::from_seed(seed), hidden: Vec::new(), kept: Vec::new(), names: 0 };
         // Each format is a key, a value and a header within six seeds.
         let [key, value, header] = [1, 0, 2].map(|shift| source.writer(FORMATS[(seed as usize + shift) % 6]));
-        let mut census = Census::default();
-        for offset in 0..RECORDS {
-            check_record(&mut source, &mut census, offset, [&key, &value, &header]);
+        for _ in 0..RECORDS {
+            check_record(&mut source, [&key, &value, &header]);
         }
         Ok(())
     });
 }
 
-fn check_record(source: &mut Source, census: &mut Census, offset: i64, [of_key, of_value, of_header]: [&Writer; 3]) {
+fn check_record(source: &mut Source, [of_key, of_value, of_header]: [&Writer; 3]) {
     (source.hidden, source.kept) = Default::default();
     // A header has no schema, so the fields of an encoded one cannot be kept.
     let header = source.payload(of_header);
@@ -72,11 +70,7 @@ fn check_record(source: &mut Source, census: &mut Census, offset: i64, [of_key, 
             writer.schema().map(|schema| Encoding { schema, prefix_bytes: prefix.len(), header_indexes: &[] });
         Some(Part { bytes, encoding })
     });
-    let (mut topic, mut names) = (Topic::new(&KEEPS, &[]), Names::default());
-    census.add((0, offset), parts, &headers);
-    census.find_fields(&mut names);
-    topic.masker.names = names.into();
-    let masked = topic.record(parts, &headers).unwrap();
+    let masked = Topic::new(&KEEPS, &[]).record(parts, &headers).unwrap();
 
     let mut decoded = String::new();
     let mut output = Vec::from_iter(masked.headers.iter().flatten().cloned());

@@ -64,7 +64,6 @@ fn json_keeps_only_the_names_of_fields_and_the_fields_kept_from_the_root() {
     check(topic, r#"{"a.b":1,"b":<2>,"a":[{"b":{"c":3,"4711":4}}],"x":{"a":{"b":<5>}},"s":"{\"plan\":5,\"n\":<6>}"}"#);
     assert_eq!(topic.kept(), "a.b, a.b.*, a.b.c, first name, plan, s.plan");
     assert_eq!(Vec::from_iter(topic.all.unmatched()), ["ann", "unused"]);
-    assert_eq!(topic.masker.names.stayed(), ["a", "b", "email", "n", "x"]);
     assert_eq!(topic.key(br#"{"plan":0}"#).unwrap(), format!(r#"{{"{}":0}}"#, pseudonym("plan")).as_bytes());
 }
 
@@ -238,11 +237,64 @@ fn a_json_schema_gives_names_and_symbols_and_other_constraints_give_a_warning() 
 }
 
 #[test]
-fn a_connect_schema_keeps_only_names_and_types() {
-    let field = r#"{"field":"a b","type":"string","default":"<Ann>","doc":"<Bert>","parameters":{"owner":"<Cleo>"}}"#;
-    let text =
-        format!(r#"{{"schema":{{"type":"struct","name":"Row","fields":[{field}]}},"payload":{{"a b":"<Ann>"}}}}"#);
-    check(&mut Topic::new(&[], &[]), &text);
+fn a_connect_schema_keeps_only_types_and_declared_names() {
+    let text = r#"{"schema":{"type":"struct","name":"<Row>","fields":[{"field":"email","type":"string"},
+        {"field":"<ann@corp.test>","type":"string","default":"<Ann>","doc":"<Bert>",
+        "parameters":{"<owner>":"<Cleo>","<connect.doc>":"<Dan>","__debezium.source.column.type":"TEXT"}},
+        {"type":"struct","name":"io.debezium.data.VariableScaleDecimal","field":"<price>",
+        "fields":[{"type":"int32","field":"scale"},{"type":"bytes","field":"value"}]}]},
+        "payload":{"email":"<a>","<ann@corp.test>":"<Ann>","<price>":{"scale":2,"value":null}}}"#;
+    check(&mut Topic::new(&[], &[]), text);
+}
+
+#[test]
+fn the_symbols_of_a_connect_enum_stay_only_if_an_option_declares_them() {
+    let record = |allowed: &str, value: &str| {
+        let schema = json!({"type": "string", "name": "io.debezium.data.Enum", "parameters": {"allowed": allowed}});
+        json!({"schema": schema, "payload": value}).to_string()
+    };
+    let (original, masked) = (record("Ann,Bob", "Bob"), pseudonym("Ann,Bob"));
+    assert_eq!(Topic::new(&["payload"], &[]).text(&original), original);
+    let topic = &mut Topic::new(&[], &[]);
+    assert_eq!(topic.text(&original), record(&masked, &masked));
+    topic.masker.names = super::super::Names::new(Some(&["Ann,Bob"][..])).into();
+    assert_eq!(topic.text(&original), record("Ann,Bob", "Ann"));
+}
+
+#[test]
+fn the_names_in_a_kept_struct_stay_in_its_connect_schema() {
+    let inner =
+        |name: &str| format!(r#""type":"struct","name":"{name}","fields":[{{"type":"int8","field":"{name}"}}]"#);
+    let fields = format!(r#"[{{{},"field":"home"}},{{{},"field":"<work>"}}]"#, inner("city"), inner("<city>"));
+    let payload = r#"{"home":{"city":1},"<work>":{"<city>":0}}"#;
+    let topic = &mut Topic::new(&["payload.home"], &[]);
+    check(topic, &format!(r#"{{"payload":{payload},"schema":{{"type":"struct","fields":{fields}}}}}"#));
+    assert_eq!(topic.kept(), "payload.home.city");
+}
+
+#[test]
+fn undeclared_names_are_proposed_from_every_part_of_a_record() {
+    let schema = json_schema::Schema::parse(r#"{"properties":{"id":{}},"patternProperties":{"^x":{}}}"#, &[]).unwrap();
+    let topic = &mut Topic::new(&["plan"], &["email"]);
+    topic.masker.names = Default::default();
+    let value = br#"{"plan":{"kept":1},"email":1,"text":"{\"inner\":1}"}"#;
+    topic.record([plain(br#"{"key":1}"#), plain(value)], &[(b"h", Some(br#"{"header":1}"#))]).unwrap();
+    topic.encoded(Schema::Json(&schema), br#"{"id":1,"xy":1,"more":1}"#);
+    let of_protobuf = protobuf_schema();
+    topic.encoded(Schema::Protobuf(&of_protobuf), &of_protobuf.encode(None, r#"{"extra":{"struct":1}}"#).unwrap());
+    topic.masker.tally.records = 1;
+    let report = Report(vec![("t", &topic.masker.tally)]);
+    let names = Vec::from_iter(report.proposed_names().unwrap().1);
+    assert_eq!(names, ["header", "inner", "key", "more", "struct", "text", "xy"]);
+}
+
+#[test]
+fn a_mask_in_a_kept_field_or_header_matches_in_any_letter_case() {
+    let topic = &mut Topic::new(&["user", "@header.To"], &["email", "@header.to", "@header.TO"]);
+    check(topic, r#"{"user":{"Email":"<a@b.test>"}}"#);
+    let masked = topic.record([None, None], &[(b"To", Some(b"Ann"))]).unwrap();
+    assert_eq!(masked.headers, [Some(pseudonym("Ann").into_bytes())]);
+    assert!(topic.masker.tally.matches.values().all(|count| *count == 1), "{:?}", topic.masker.tally.matches);
 }
 
 #[test]

@@ -228,7 +228,7 @@ impl Rewriter for Visitor<'_> {
     }
 
     fn name(&mut self, name: &str) -> Option<String> {
-        if !self.is_selected() || self.keeps.spells(name) || self.naming.lets_stay(name) {
+        if !self.is_selected() || self.keeps.spells(name) || self.naming.lets_stay(name, &mut self.tally.candidates) {
             return None;
         }
         self.tally.has_masked_names = true;
