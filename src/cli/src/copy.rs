@@ -95,8 +95,8 @@ pub(crate) struct CopyArguments {
 
     /// Mask everything except what --keep names.
     ///
-    /// Keys, values and headers are replaced with keyed hashes. Registered schemas, their field names and timestamps stay
-    /// readable. For other names, see --keep-names.
+    /// Keys, values and headers are replaced with keyed hashes. Registered schemas, their field names and timestamps
+    /// stay readable. For other names, see --keep-names.
     #[arg(long, help_heading = "Output")]
     mask_all: bool,
 

@@ -159,8 +159,8 @@ impl Masking {
         &self.originals
     }
 
-    /// Writes the details to the copy. Fails if the user has to choose the names that stay, or if a mask's field or header
-    /// has occurred in no record, which suggests a typo.
+    /// Writes the details to the copy. Fails if the user has to choose the names that stay, or if a mask's field or
+    /// header has occurred in no record, which suggests a typo.
     pub(super) fn finish(&mut self, dir: &mut Directory) -> Result<Summary> {
         let report = Report(self.topics.iter().map(|(topic, masker)| (topic.as_str(), &masker.tally)).collect());
         if let Some((topics, names)) = report.proposed_names() {

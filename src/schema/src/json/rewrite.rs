@@ -105,8 +105,8 @@ impl<'a, R: Rewriter> Walker<'a, R> {
         }
     }
 
-    /// Takes a schema, or a list of them, from `tokens`, and fills `renamed`. The rewriter gets each name at its path in
-    /// the payload, so that it decides as it does there. `fixed` are names of fields that belong to the format.
+    /// Takes a schema, or a list of them, from `tokens`, and fills `renamed`. The rewriter gets each name at its path
+    /// in the payload, so that it decides as it does there. `fixed` are names of fields that belong to the format.
     fn rename_in_schema(&mut self, tokens: &mut &'a [Token<'a>], fixed: &[&str]) -> Option<()> {
         match tokens.split_off_first()?.text {
             "{" => {}

@@ -9,8 +9,8 @@
 //!
 //! - `email` selects the fields of that name at any depth, and `customer.email` those whose path ends so. This applies
 //!   to values, to keys that have a schema, and to keys and headers that are JSON.
-//! - Names match in any letter case. Avro's aliases, Protobuf's JSON names and the keys of maps count as names, and a name
-//!   with dots counts as a path. Arrays, unions, and Protobuf's wrappers, `Struct` and `Any` add nothing to a path.
+//! - Names match in any letter case. Avro's aliases, Protobuf's JSON names and the keys of maps count as names, and
+//!   a name with dots counts as a path. Arrays, unions, and Protobuf's wrappers, `Struct` and `Any` add nothing to a path.
 //! - JSON inside a string or bytes field is searched too, up to 4 such levels.
 //! - In a selected record, array or map, every value is masked. So are the keys of an Avro or Protobuf map, and those
 //!   names in a JSON object or a `Struct` that no registered schema or option declares.

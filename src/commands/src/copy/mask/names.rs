@@ -74,7 +74,7 @@ impl Candidates {
         }
     }
 
-    /// Lowers all counts until the rarest names are gone (Misra and Gries), so a field that begins late still finds space.
+    /// Lowers all counts until the rarest names are gone (Misra and Gries), which leaves space for a late field.
     fn shrink(&mut self) {
         while self.0.len() > CANDIDATES_MAX {
             self.0.retain(|_, count| {
