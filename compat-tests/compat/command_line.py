@@ -113,6 +113,8 @@ def doctor_address(report: summary.Report) -> None:
         ("KAFKA_BOOTSTRAP_SERVERS", "ottla doctor"),
         ("the variable if the file has no address", "echo client.id=a > file; ottla doctor --command-config file"),
         ("the file before the variable", f"echo bootstrap.servers=$own > file; {ignoring_variable}"),
+        ("librdkafka's name", f"echo metadata.broker.list=$own > file; {ignoring_variable}"),
+        ("the variable if the file agrees", "echo KAFKA_BROKERS=$own > file; ottla doctor --command-config file"),
         ("the option first", f"echo bootstrap.servers=invalid > file; {ignoring_variable} --bootstrap-server $own"),
     ]:
         done = shell(f"ottla run -- sh -c 'own=$KAFKA_BOOTSTRAP_SERVERS; {script} --timeout 60'")

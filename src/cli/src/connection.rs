@@ -1,5 +1,6 @@
 //! The options by which Ottla's own commands find a cluster. Kafka's tools keep Kafka's rules.
 
+use crate::address_names::{self, Mention};
 use crate::environment::{self, BOOTSTRAP_SERVERS_VARIABLE};
 use crate::help::{self, USAGE_ERROR};
 use clap::Args;
@@ -7,6 +8,8 @@ use ottla_config::secrets::shown_address;
 use ottla_kafka_tools::{errln, properties};
 
 const DEFAULT_ADDRESS: &str = "localhost:9092";
+/// The second is librdkafka's name for the first.
+const ADDRESS_PROPERTIES: [&str; 2] = ["bootstrap.servers", "metadata.broker.list"];
 
 #[derive(Debug, Args)]
 pub(crate) struct Connection {
@@ -40,9 +43,22 @@ impl Connection {
             std::process::exit(USAGE_ERROR.into());
         }
         // The command reports an unreadable file before it connects.
-        let in_file = properties::load_if(file).unwrap_or_default().remove("bootstrap.servers");
+        let given = properties::load_if(file).unwrap_or_default();
+        let in_file = ADDRESS_PROPERTIES.iter().filter_map(|name| given.get(*name)).find(|it| !it.trim().is_empty());
         let (address, source) =
-            choose(in_file.as_deref(), environment::variable(BOOTSTRAP_SERVERS_VARIABLE).as_deref());
+            choose(in_file.map(String::as_str), environment::variable(BOOTSTRAP_SERVERS_VARIABLE).as_deref());
+        if let Some(path) = file.filter(|_| in_file.is_none())
+            && let Some(Mention { line, setting }) =
+                address_names::find(&properties::text_of(path).unwrap_or_default(), &address)
+        {
+            errln!(
+                "ottla {name}: {path} seems to name a cluster in {setting} (line {line}), which this command does not \
+                 read. It would connect to {} ({source}), which may be another cluster. Add a line \
+                 bootstrap.servers=HOST:PORT to the file, or use --bootstrap-server",
+                shown_address(&address)
+            );
+            std::process::exit(USAGE_ERROR.into());
+        }
         errln!("Connecting to {} ({source}). Use --bootstrap-server for another cluster.", shown_address(&address));
         address
     }

@@ -5,6 +5,7 @@
 //! invoked under the name of one of Kafka's scripts, the binary acts as that script ([`scripts`]).
 
 mod accept_loss;
+mod address_names;
 mod arguments;
 mod balance;
 mod build_info;

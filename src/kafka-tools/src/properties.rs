@@ -14,9 +14,13 @@ const FILE_BYTES_MAX: u64 = 64 << 20;
 
 /// Loads a properties file like Kafka's `Utils.loadProps`.
 pub(crate) fn load(path: &str) -> Result<Properties, Exception> {
-    let text = ottla_base::text::decode_or_latin1(&read(path)?).map_err(|error| text_file::not_text(path, error))?;
-    let properties = ottla_config::properties::parse_text(&text).map_err(Exception::illegal_argument)?;
+    let properties = ottla_config::properties::parse_text(&text_of(path)?).map_err(Exception::illegal_argument)?;
     Ok(properties.into_iter().map(|property| (property.key, property.value)).collect())
+}
+
+/// Returns the text of a properties file.
+pub fn text_of(path: &str) -> Result<String, Exception> {
+    ottla_base::text::decode_or_latin1(&read(path)?).map_err(|error| text_file::not_text(path, error))
 }
 
 /// Loads the file if a path is given, and otherwise returns no properties.
