@@ -7,13 +7,15 @@
 use crate::cluster::metadata_request;
 use crate::connection::left_until;
 use crate::session::{ALL_VERSIONS, RESPONSE_BYTES_MAX, Session, Versions, decode, encode};
-use crate::{Client, Config, Error, Node, Request, Result, To};
+use crate::{Client, Config, Error, Node, Request, Result, Throttling, To};
 use bytes::{Bytes, BytesMut};
+use futures_util::future::BoxFuture;
 use ottla_base::errors::codes;
 use ottla_net::time::{self, Instant};
 use ottla_protocol::api::PEER;
-use ottla_protocol::messages::{ApiVersionsResponse, MetadataResponse};
-use std::pin::Pin;
+use ottla_protocol::messages::{
+    ApiVersionsResponse, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, MetadataResponse,
+};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,6 +27,9 @@ pub(crate) const RETRY_CODES: [i16; 5] = [
     codes::COORDINATOR_LOAD_IN_PROGRESS,
     codes::CONCURRENT_TRANSACTIONS,
 ];
+
+/// The APIs to which a controller mutation quota applies.
+const MUTATIONS: [i16; 3] = [CreateTopicsRequest::KEY, CreatePartitionsRequest::KEY, DeleteTopicsRequest::KEY];
 
 impl Client {
     /// Prepares a call. `name` appears in timeout errors, and matches the call's name in Java's admin client.
@@ -86,6 +91,13 @@ struct Exchange<'a> {
     read: &'a mut (dyn FnMut(Bytes, i16) -> Result<i16> + Send),
 }
 
+/// When a call stops retrying THROTTLING_QUOTA_EXCEEDED, unless the client has more admitted mutations by then.
+#[derive(Clone, Copy)]
+struct QuotaDeadline {
+    at: Instant,
+    admitted_mutations: u64,
+}
+
 impl Call<'_> {
     /// Overrides `default.api.timeout.ms`.
     pub fn timeout(self, timeout: Duration) -> Self {
@@ -94,7 +106,9 @@ impl Call<'_> {
 
     /// Sets the deadline of the call, including its retries.
     pub fn until(self, deadline: Instant) -> Self {
-        Call { deadline, ..self }
+        // An earlier call with the same deadline may have spent all the time waiting for a quota.
+        let after_throttles = self.client.last_throttle_end().map(|end| end + self.request_timeout);
+        Call { deadline: after_throttles.map_or(deadline, |it| it.max(deadline)), ..self }
     }
 
     /// Extends the timeouts by `time`, for a request that the node deliberately delays, such as a Fetch.
@@ -117,7 +131,7 @@ impl Call<'_> {
     }
 
     /// Sends a request that is built for the negotiated version. The call is retried if the error that `code` extracts
-    /// says that the controller or coordinator has moved or is not ready.
+    /// says that the controller or coordinator has moved or is not ready, or as [`Throttling`] describes.
     pub(crate) async fn send_with<R: Request<Response: Send>>(
         self,
         request: &(dyn Fn(i16) -> R + Sync),
@@ -129,8 +143,8 @@ impl Call<'_> {
     /// Sends a request of Ottla's own API, and never resends it. An Apache Kafka broker does not know this API and
     /// closes the connection.
     pub async fn send_own(self, request: &[u8]) -> Result<Bytes> {
-        let mut session = self.run(None).await?;
-        let response = session.connection.call(PEER, 0, request, RESPONSE_BYTES_MAX, left_until(self.deadline)).await?;
+        let (mut session, deadline) = self.run(None).await?;
+        let response = session.connection.call(PEER, 0, request, RESPONSE_BYTES_MAX, left_until(deadline)).await?;
         self.client.return_to_pool(session);
         Ok(response)
     }
@@ -162,7 +176,7 @@ impl Call<'_> {
     }
 
     async fn inspect_session<T>(&self, at: impl FnOnce(&Session) -> T) -> Result<T> {
-        let session = self.run(None).await?;
+        let (session, _) = self.run(None).await?;
         let seen = at(&session);
         self.client.return_to_pool(session);
         Ok(seen)
@@ -175,27 +189,41 @@ impl Call<'_> {
     ) -> Result<R::Response> {
         let mut response = None;
         let read = &mut |body, version| Ok(code(response.insert(decode::<R>(body, version)?)));
-        self.client.return_to_pool(self.run(Some(Exchange { api_key: R::KEY, write, read })).await?);
+        let (session, _) = self.run(Some(Exchange { api_key: R::KEY, write, read })).await?;
+        self.client.return_to_pool(session);
         Ok(response.expect("an attempt that succeeds has read an answer"))
     }
 
-    /// Runs the call with its retries, and returns the session that it used. Without an `exchange`, it only connects.
-    /// The future is boxed so that its code and state are not inlined into every caller.
+    /// Runs the call with its retries, and returns the session that it used, and its deadline after all waits for a
+    /// quota. Without an `exchange`, it only connects. The future is boxed so that its code and state are not inlined
+    /// into every caller.
     #[inline(never)]
-    fn run<'a>(&'a self, exchange: Option<Exchange<'a>>) -> Pin<Box<dyn Future<Output = Result<Session>> + Send + 'a>> {
+    fn run<'a>(&'a self, exchange: Option<Exchange<'a>>) -> BoxFuture<'a, Result<(Session, Instant)>> {
         Box::pin(self.attempts(exchange))
     }
 
-    async fn attempts(&self, mut exchange: Option<Exchange<'_>>) -> Result<Session> {
-        let mut backoff = Backoff::new(self.client.config());
+    async fn attempts(&self, mut exchange: Option<Exchange<'_>>) -> Result<(Session, Instant)> {
+        let (mut backoff, mut deadline, mut quota_deadline) = (Backoff::new(self.client.config()), self.deadline, None);
         // As in Java, only sent requests count as attempts. Finding a node is retried until the deadline.
         let (mut tries, mut last_failure) = (0, None);
         loop {
-            let failure = match (self.client.session(self.to, self.deadline).await, &mut exchange) {
+            let failure = match (self.client.session(self.to, &mut deadline).await, &mut exchange) {
                 (Err(failure), _) => failure,
-                (Ok(session), None) => return Ok(session),
-                (Ok(mut session), Some(exchange)) => match self.round_trip(&mut session, exchange).await {
-                    Ok(()) => return Ok(session),
+                (Ok(session), None) => return Ok((session, deadline)),
+                (Ok(mut session), Some(exchange)) => match self.round_trip(&mut session, exchange, deadline).await {
+                    Ok(codes::THROTTLING_QUOTA_EXCEEDED) => {
+                        let backed_off = Instant::now() + backoff.pause();
+                        let retry_at = session.muted_until.map_or(backed_off, |end| end.max(backed_off));
+                        if !self.retries_rejection(retry_at, &mut quota_deadline) {
+                            // The caller finds the error in the response.
+                            return Ok((session, deadline));
+                        }
+                        deadline = deadline.max(retry_at + self.request_timeout);
+                        self.client.return_to_pool(session);
+                        time::sleep_until(retry_at).await;
+                        continue;
+                    }
+                    Ok(_) => return Ok((session, deadline)),
                     Err(failure) => {
                         (tries, last_failure) = (tries + 1, Some(failure.clone()));
                         failure
@@ -206,23 +234,43 @@ impl Call<'_> {
                 return Err(failure);
             }
             self.client.doubt(self.to);
-            if tries > self.retries.ok_or(failure)? || !backoff.wait(self.deadline).await {
+            if tries > self.retries.ok_or(failure)? || !backoff.wait(deadline).await {
                 return Err(timed_out(self.name, tries, last_failure));
             }
         }
     }
 
-    async fn round_trip(&self, session: &mut Session, exchange: &mut Exchange<'_>) -> Result<()> {
+    /// Decides whether a request that got THROTTLING_QUOTA_EXCEEDED is sent again at `retry_at`.
+    fn retries_rejection(&self, retry_at: Instant, known: &mut Option<QuotaDeadline>) -> bool {
+        match self.client.config().throttling {
+            _ if self.retries.is_none() => false,
+            Throttling::Fail => false,
+            Throttling::Retry => retry_at < self.deadline,
+            Throttling::Wait => {
+                // Concurrent calls compete for the quota, and one of them may lose many times.
+                let admitted_mutations = self.client.admitted_mutations();
+                known.take_if(|it| it.admitted_mutations != admitted_mutations);
+                let known =
+                    known.get_or_insert_with(|| QuotaDeadline { at: self.client.deadline(), admitted_mutations });
+                Instant::now() < known.at
+            }
+        }
+    }
+
+    /// Returns the response's error code, unless it is one of [`RETRY_CODES`].
+    async fn round_trip(&self, session: &mut Session, exchange: &mut Exchange<'_>, deadline: Instant) -> Result<i16> {
         let version = session.version(exchange.api_key, &self.versions)?;
         let request = (exchange.write)(version)?;
-        let limit = left_until(self.deadline).min(self.request_timeout);
+        let limit = left_until(deadline).min(self.request_timeout);
         let expiry = Instant::now() + limit;
-        let response = session.connection.call(exchange.api_key, version, &request, RESPONSE_BYTES_MAX, limit).await;
+        let response = session.call(exchange.api_key, version, &request, limit).await;
         let response = response.inspect_err(|_| self.client.note_failure(&session.node, expiry))?;
-        match (exchange.read)(response, version)? {
-            code if RETRY_CODES.contains(&code) => Err(Error::of(code)),
-            _ => Ok(()),
+        self.client.note_throttle(session);
+        let code = (exchange.read)(response, version)?;
+        if code == codes::NONE && MUTATIONS.contains(&exchange.api_key) {
+            self.client.note_admitted_mutation();
         }
+        if RETRY_CODES.contains(&code) { Err(Error::of(code)) } else { Ok(code) }
     }
 }
 

@@ -4,12 +4,15 @@
 //!
 //! Invariant: a call has exclusive use of a connection, and returns it to the pool only with no response outstanding.
 //! Calls can therefore run concurrently, and any of them can be cancelled.
+//!
+//! A function that takes a mutable deadline postpones it by the time that it waits for a quota.
 
 use crate::connection::left_until;
 use crate::session::{ALL_VERSIONS, Session};
-use crate::{Backoff, Config, Error, Request, Result, names, text};
+use crate::throttles::Throttles;
+use crate::{Backoff, Config, Error, Request, Result, Throttling, names, text};
 use ottla_base::errors::codes;
-use ottla_net::time::Instant;
+use ottla_net::time::{self, Instant};
 use ottla_protocol::messages::metadata_request::MetadataRequestTopic;
 use ottla_protocol::messages::{DescribeClusterRequest, FindCoordinatorRequest, MetadataRequest, MetadataResponse};
 use parking_lot::Mutex;
@@ -95,6 +98,8 @@ struct ClusterCache {
     /// The cached coordinators, by key type and key.
     coordinators: BTreeMap<(i8, String), Node>,
     idle: Vec<Session>,
+    /// This stays empty except with [`Throttling::Wait`].
+    throttles: Throttles,
 }
 
 impl Client {
@@ -113,9 +118,56 @@ impl Client {
         &self.config
     }
 
-    /// Returns the deadline for a call that starts now.
+    /// Returns the deadline for a call that starts now. Its time runs from the end of the known throttles.
     pub fn deadline(&self) -> Instant {
-        Instant::now() + self.config.api_timeout
+        let now = Instant::now();
+        self.last_throttle_end().map_or(now, |end| end.max(now)) + self.config.api_timeout
+    }
+
+    pub(crate) fn last_throttle_end(&self) -> Option<Instant> {
+        self.cache.lock().throttles.last_end()
+    }
+
+    /// Waits until a broker no longer throttles the client, and returns how long that took. Every call does so itself.
+    /// This is for callers that need to know when their request is sent.
+    pub async fn wait_for_quota(&self, broker: i32) -> Duration {
+        match self.known_nodes(To::Node(broker)).first() {
+            Some(node) => self.wait_while_throttled(node).await,
+            None => Duration::ZERO,
+        }
+    }
+
+    async fn wait_while_throttled(&self, node: &Node) -> Duration {
+        let mut waited = Duration::ZERO;
+        // The response to a concurrent call can extend the throttle.
+        loop {
+            let (end, now) = (self.cache.lock().throttles.end_at(node), Instant::now());
+            let Some(end) = end.filter(|end| *end > now) else { return waited };
+            time::sleep_until(end).await;
+            waited += now.elapsed();
+        }
+    }
+
+    /// Makes all calls respect the throttle time of the session's last response.
+    pub(crate) fn note_throttle(&self, session: &Session) {
+        let Some(end) = session.muted_until.filter(|_| self.config.throttling == Throttling::Wait) else { return };
+        let is_news = self.cache.lock().throttles.record(&session.node, end, Instant::now());
+        if is_news {
+            let text = format!(
+                "The cluster throttles this command, so it takes longer. To speed it up, raise the quota of its user \
+                 or of the client id {}.",
+                self.config.client_id
+            );
+            self.config.warning("NetworkClient", &text);
+        }
+    }
+
+    pub(crate) fn note_admitted_mutation(&self) {
+        self.cache.lock().throttles.admitted_mutations += 1;
+    }
+
+    pub(crate) fn admitted_mutations(&self) -> u64 {
+        self.cache.lock().throttles.admitted_mutations
     }
 
     /// Returns the timeout for a request that is sent now.
@@ -123,7 +175,7 @@ impl Client {
         left_until(deadline).min(self.config.request_timeout)
     }
 
-    pub(crate) async fn session(&self, to: To<'_>, deadline: Instant) -> Result<Session> {
+    pub(crate) async fn session(&self, to: To<'_>, deadline: &mut Instant) -> Result<Session> {
         let nodes = match to {
             To::Bootstrap => self.rotated(self.config.bootstrap.clone()),
             To::Coordinator(group) => vec![self.find_coordinator(GROUP, group, deadline).await?],
@@ -149,6 +201,7 @@ impl Client {
     }
 
     pub(crate) fn return_to_pool(&self, session: Session) {
+        self.note_throttle(&session);
         let mut cache = self.cache.lock();
         cache.unresponsive.retain(|(node, _)| !node.has_same_address(&session.node));
         cache.idle.push(session);
@@ -206,15 +259,20 @@ impl Client {
         nodes
     }
 
-    async fn connect_to_first(&self, nodes: &[Node], deadline: Instant) -> Result<Session> {
+    async fn connect_to_first(&self, nodes: &[Node], deadline: &mut Instant) -> Result<Session> {
         let mut failure = Error::with(codes::NETWORK_EXCEPTION, "The node is not in the metadata of the cluster.");
         for node in nodes {
+            *deadline = *deadline + self.wait_while_throttled(node).await;
             if let Some(session) = self.take_idle(node) {
                 return Ok(session);
             }
-            let expiry = Instant::now() + self.limit(deadline).min(self.config.connection_setup_timeout);
-            match Box::pin(Session::open(node, &self.config, deadline)).await {
-                Ok(session) => return Ok(session),
+            let expiry = Instant::now() + self.limit(*deadline).min(self.config.connection_setup_timeout);
+            match Box::pin(Session::open(node, &self.config, *deadline)).await {
+                Ok(session) => {
+                    self.note_throttle(&session);
+                    *deadline = *deadline + self.wait_while_throttled(node).await;
+                    return Ok(session);
+                }
                 Err(error) if error.is_of_authentication() => return Err(error),
                 Err(error) => failure = error,
             }
@@ -232,15 +290,16 @@ impl Client {
 
     /// Connects to any node for a metadata lookup. The bootstrap addresses remain candidates in case all known nodes
     /// are gone (KIP-899).
-    async fn metadata_session(&self, deadline: Instant) -> Result<Session> {
+    async fn metadata_session(&self, deadline: &mut Instant) -> Result<Session> {
         let mut nodes = self.all_nodes();
         nodes.retain(|node| !self.config.bootstrap.iter().any(|other| other.has_same_address(node)));
         nodes.extend_from_slice(&self.config.bootstrap);
         self.connect_to_first(&self.rotated(nodes), deadline).await
     }
 
-    async fn find_nodes(&self, deadline: Instant) -> Result<()> {
+    async fn find_nodes(&self, deadline: &mut Instant) -> Result<()> {
         let mut session = self.metadata_session(deadline).await?;
+        let deadline = *deadline;
         let expiry = Instant::now() + self.limit(deadline);
         let (found, expected) = if self.config.to_controllers {
             (
@@ -292,7 +351,7 @@ impl Client {
         (cache.is_fresh, cache.nodes, cache.controller_id) = (!nodes.is_empty(), nodes, controller_id);
     }
 
-    async fn find_coordinator(&self, key_type: i8, key: &str, deadline: Instant) -> Result<Node> {
+    async fn find_coordinator(&self, key_type: i8, key: &str, deadline: &mut Instant) -> Result<Node> {
         if let Some(node) = self.cache.lock().coordinators.get(&(key_type, key.to_owned())) {
             return Ok(node.clone());
         }
@@ -300,7 +359,7 @@ impl Client {
         // Stop at version 3, because later versions use a different format that batches several keys.
         let version = session.version(FindCoordinatorRequest::KEY, &(0..=3))?;
         let request = FindCoordinatorRequest::default().with_key_type(key_type).with_key(text(key));
-        let expiry = Instant::now() + self.limit(deadline);
+        let expiry = Instant::now() + self.limit(*deadline);
         let response = session.ask(&request, version, left_until(expiry)).await;
         let response = response.inspect_err(|_| self.note_failure(&session.node, expiry))?;
         self.return_to_pool(session);

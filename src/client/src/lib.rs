@@ -1,13 +1,14 @@
 //! A client for any broker that speaks Kafka's protocol. The tools use all of it, and the broker uses its connections.
 //!
 //! The layers, from the lowest: `names` (DNS), [`connection`] (framing), `login` (SASL), `session` (version
-//! negotiation), `cluster` (cached metadata and the connection pool), `call` (retries), `leaders` (routing by
-//! partition), `layout` (partition leaders), `offsets`, [`producer`] and [`consumer`]. [`settings`] parses the properties
-//! of Java's clients, and [`error`] models their exceptions.
+//! negotiation), `throttles` (quotas), `cluster` (cached metadata and the connection pool), `call` (retries), `leaders`
+//! (routing by partition), `layout` (partition leaders), `offsets`, [`fetch`] (reads of existing records), [`producer`]
+//! and [`consumer`]. [`settings`] parses the properties of Java's clients, and [`error`] models their exceptions.
 //!
 //! Calls run in the caller's task. Producers and consumers spawn background tasks, which end when they are dropped.
 //!
 //! Invariant: the lengths in a response are validated before it is decoded, and every wait for a node has a timeout.
+//! A wait for a quota lasts as long as the node has asked.
 
 pub mod admin;
 mod call;
@@ -15,6 +16,7 @@ mod cluster;
 pub mod connection;
 pub mod consumer;
 pub mod error;
+pub mod fetch;
 mod layout;
 mod leaders;
 mod login;
@@ -26,6 +28,7 @@ mod session;
 pub mod settings;
 #[cfg(test)]
 mod tests;
+mod throttles;
 
 pub use call::{Backoff, Call};
 pub use cluster::{Client, Node, To};
@@ -37,6 +40,7 @@ pub use offsets::{Committed, Isolation, ListedOffset, Member};
 pub use partition::{TopicPartition, by_topic};
 pub use session::Session;
 pub use settings::{Config, Properties};
+pub use throttles::Throttling;
 
 /// Converts a string to the type that protocol messages use.
 pub fn text(text: &str) -> StrBytes {

@@ -11,7 +11,8 @@ use ottla_base::errors::codes;
 use ottla_net::time::{self, Instant};
 use ottla_protocol::api::{API_VERSIONS, Api};
 use ottla_protocol::audit::audit_response;
-use ottla_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
+use ottla_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, ProduceRequest};
+use ottla_protocol::throttle::throttle_time_in;
 use std::io;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -35,6 +36,8 @@ pub struct Session {
     pub node: Node,
     pub connection: Connection,
     pub api_versions: Arc<ApiVersionsResponse>,
+    /// Until when the node reads nothing from this connection, if the last response had a throttle time.
+    pub muted_until: Option<Instant>,
 }
 
 impl Session {
@@ -70,7 +73,8 @@ impl Session {
     /// Exchanges ApiVersions on a connection that has completed TLS and SASL.
     pub async fn over(node: Node, mut connection: Connection, deadline: Instant) -> Result<Session> {
         let api_versions = Arc::new(fetch_api_versions(&mut connection, deadline).await?);
-        Ok(Session { node, connection, api_versions })
+        let muted_until = throttle_end(api_versions.throttle_time_ms);
+        Ok(Session { node, connection, api_versions, muted_until })
     }
 
     /// Whether the connection appears open and has no unread data.
@@ -98,7 +102,18 @@ impl Session {
     /// Sends a request in this version, and returns its decoded response within `limit`.
     pub async fn ask<R: Request>(&mut self, request: &R, version: i16, limit: Duration) -> Result<R::Response> {
         let body = encode(request, version)?;
-        decode::<R>(self.connection.call(R::KEY, version, &body, RESPONSE_BYTES_MAX, limit).await?, version)
+        decode::<R>(self.call(R::KEY, version, &body, limit).await?, version)
+    }
+
+    /// Sends an encoded request, and notes the throttle time of its response.
+    pub(crate) async fn call(&mut self, api_key: i16, version: i16, body: &[u8], limit: Duration) -> Result<Bytes> {
+        let response = self.connection.call(api_key, version, body, RESPONSE_BYTES_MAX, limit).await?;
+        self.muted_until = throttle_end(match api_key {
+            // Here the field lies between two parts of variable size.
+            ProduceRequest::KEY => decode::<ProduceRequest>(response.clone(), version)?.throttle_time_ms,
+            _ => throttle_time_in(api_key, version, &response),
+        });
+        Ok(response)
     }
 
     /// Like [`Session::ask`], but fails with MESSAGE_TOO_LARGE before it reads a response of more than `bytes_max`.
@@ -117,6 +132,10 @@ impl Session {
             response => decode::<R>(response?, version),
         }
     }
+}
+
+fn throttle_end(throttle_time_ms: i32) -> Option<Instant> {
+    (throttle_time_ms > 0).then(|| Instant::now() + Duration::from_millis(throttle_time_ms.unsigned_abs().into()))
 }
 
 async fn fetch_api_versions(connection: &mut Connection, deadline: Instant) -> Result<ApiVersionsResponse> {

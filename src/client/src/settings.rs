@@ -2,7 +2,7 @@
 //!
 //! Unknown properties are ignored, as in Java. Properties that request an unsupported feature are rejected.
 
-use crate::{Error, Node, Result};
+use crate::{Error, Node, Result, Throttling};
 use ottla_config::def::{Number, Validator};
 use ottla_config::providers::{self, Machine};
 use ottla_config::value::{parse_host_port, parse_type, split_list, validate};
@@ -35,6 +35,7 @@ pub struct Config {
     pub retry_backoff: Duration,
     pub retry_backoff_max: Duration,
     pub metadata_max_age: Duration,
+    pub throttling: Throttling,
     /// Receives the logger name and message of each warning that Java's clients would log.
     pub warn: fn(&str, &str),
     /// Like `warn`, for errors.
@@ -90,6 +91,7 @@ impl Config {
             retry_backoff: keys.millis("retry.backoff.ms", Type::Long, 20)?,
             retry_backoff_max: keys.millis("retry.backoff.max.ms", Type::Long, 1000)?,
             metadata_max_age: keys.millis("metadata.max.age.ms", Type::Long, 300_000)?,
+            throttling: Throttling::Retry,
             warn: |_, _| {},
             error: |_, _| {},
             log_context: format!("{kind} clientId={client_id}"),

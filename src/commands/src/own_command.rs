@@ -2,7 +2,7 @@
 
 use crate::address::{AddressFault, Unreached, address_of, reach};
 use crate::doctor::text::printable;
-use ottla_client::{Client, Config, Error, Properties, Result, Session};
+use ottla_client::{Client, Config, Error, Properties, Result, Session, Throttling};
 use ottla_kafka_tools::failure::Exception;
 use ottla_kafka_tools::{connect, errln, properties};
 use ottla_net::time::Instant;
@@ -100,7 +100,8 @@ pub(crate) fn settings(name: &str, servers: &str, command_config: Option<&str>) 
     let mut properties = properties::load_if(command_config).map_err(without_java_classes)?;
     connect::bootstrap(&mut properties, Some(servers), None).map_err(without_java_classes)?;
     properties.entry("client.id".into()).or_insert_with(|| format!("ottla-{name}"));
-    let config = connect::admin_config(&properties).map_err(without_java_classes)?;
+    let mut config = connect::admin_config(&properties).map_err(without_java_classes)?;
+    config.throttling = Throttling::Wait;
     Ok((properties, config))
 }
 

@@ -208,8 +208,7 @@ impl Client {
         });
         let request =
             CreatePartitionsRequest::default().with_topics(entries.collect()).with_timeout_ms(self.topics_timeout_ms());
-        let code =
-            |response: &CreatePartitionsResponse| response.results.first().map_or(codes::NONE, |it| it.error_code);
+        let code = |response: &CreatePartitionsResponse| retry_code(response.results.iter().map(|it| it.error_code));
         let response =
             self.broker_call("createPartitions", To::Controller)?.send_with(&|_| request.clone(), &code).await?;
         check_all(topics.len(), response.results.iter().map(|it| (it.error_code, &it.error_message)))
@@ -227,7 +226,7 @@ impl Client {
                 }
             }
         };
-        let code = |response: &DeleteTopicsResponse| response.responses.first().map_or(codes::NONE, |it| it.error_code);
+        let code = |response: &DeleteTopicsResponse| retry_code(response.responses.iter().map(|it| it.error_code));
         let response = self.broker_call("deleteTopics", To::Controller)?.send_with(&request, &code).await?;
         check_all(names.len(), response.responses.iter().map(|it| (it.error_code, &it.error_message)))
     }
@@ -235,6 +234,13 @@ impl Client {
     fn topics_timeout_ms(&self) -> i32 {
         millis(self.config().request_timeout)
     }
+}
+
+/// Returns the code that decides whether a request for several topics is sent again. A quota may have admitted some of
+/// them, and those must not be repeated.
+fn retry_code(mut results: impl Iterator<Item = i16>) -> i16 {
+    let first = results.next().unwrap_or(codes::NONE);
+    if first == codes::THROTTLING_QUOTA_EXCEEDED && results.any(|code| code != first) { codes::NONE } else { first }
 }
 
 fn description(topic: &MetadataResponseTopic) -> TopicDescription {

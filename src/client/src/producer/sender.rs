@@ -49,7 +49,7 @@ pub(super) async fn run(shared: Arc<Shared>, node: i32) {
         if shared.state.lock().is_closed {
             return;
         }
-        let served = match shared.client.session(To::Node(node), shared.client.deadline()).await {
+        let served = match shared.client.session(To::Node(node), &mut shared.client.deadline()).await {
             Ok(mut session) => {
                 backoff = Backoff::new(&shared.config.client);
                 sender.serve(&mut session).await

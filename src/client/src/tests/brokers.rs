@@ -164,7 +164,7 @@ impl MockCluster {
         }
     }
 
-    fn metadata(&self) -> MetadataResponse {
+    pub(super) fn metadata(&self) -> MetadataResponse {
         let broker = |(port, id): (&i32, i32)| {
             MetadataResponseBroker::default().with_node_id(id.into()).with_host(text("127.0.0.1")).with_port(*port)
         };

@@ -3,7 +3,9 @@
 mod brokers;
 mod calls;
 mod consuming;
+mod fetching;
 mod producing;
+mod throttles;
 mod transactions;
 
 use crate::Properties;

@@ -5,11 +5,12 @@
 //! last stable offset of that response. This ends in the newest part of the log, which has no gaps.
 
 use super::error::{CopyError, Result};
-use super::fetch::{Chunk, batches};
+use super::fetch::Chunk;
 use super::omission::{Allowed, Omission};
 use super::plan::Partition;
 use ottla_base::errors::codes;
 use ottla_client::Error;
+use ottla_client::fetch::{self, batches};
 use ottla_net::time::Instant;
 use ottla_protocol::messages::fetch_response::PartitionData;
 use ottla_record::batch::{BatchError, TimestampType, stored_batches};
@@ -149,18 +150,15 @@ impl<'a> Cursor<'a> {
         if may_retry { Ok(()) } else { Err(self.failure(cause)) }
     }
 
-    /// The error for an empty response. A removed end of a log looks the same as stalled storage, so both fail.
-    pub(crate) fn no_records(&self) -> Error {
-        let advice = ". Before Kafka 4.0, compaction can remove the end of a log. In that case, copy after the \
-                      partition's next write, or leave it out with --partition";
-        let advice = if self.partition.needs_every_key { advice } else { "" };
-        Error::timeout(format!("The leader returned no records{advice}"))
-    }
-
-    fn failure(&self, cause: Error) -> CopyError {
+    fn failure(&self, mut cause: Error) -> CopyError {
         let name = &self.partition.name;
         if cause.code == codes::TOPIC_AUTHORIZATION_FAILED {
             return CopyError::Denied { operation: "READ", resource: format!("topic {}", name.topic) };
+        }
+        // A removed end of a log looks the same as stalled storage, so both fail.
+        if self.partition.needs_every_key && cause == fetch::stalled() {
+            cause.message += ". Before Kafka 4.0, compaction can remove the end of a log. In that case, copy after the \
+                              partition's next write, or leave it out with --partition";
         }
         Error::kafka(format!("Cannot read {name} at offset {}", self.left.start)).caused_by(cause).into()
     }

@@ -16,7 +16,7 @@ mod cursor;
 mod directory;
 mod error;
 mod estimate;
-pub(crate) mod fetch;
+mod fetch;
 mod files;
 mod groups;
 mod last;

@@ -9,23 +9,22 @@
 
 use super::cursor::Cursor;
 use super::error::Result;
-use super::fetch::{Chunk, Fetch, Response, Wanted, batches};
+use super::fetch::Chunk;
 use super::offsets::{self, EARLIEST};
 use super::omission::Allowed;
 use super::plan;
 use super::progress::Progress;
 use ottla_base::errors::codes;
+use ottla_client::fetch::{Fetch, Fetched, Outcome, Wanted, Window, batches, no_records};
 use ottla_client::{Backoff, Client, Error, Isolation, To};
 use ottla_net::time::{self, Instant};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
 const IN_FLIGHT_BYTES_MAX: usize = 24 << 20;
 const RESPONSE_BYTES_MIN: usize = 1 << 20;
 const RESPONSE_BYTES_MAX: usize = 8 << 20;
-const WINDOW_BYTES_MIN: usize = 16 << 10;
 const REFRESH_TIME_MIN: Duration = Duration::from_secs(5);
 /// The sizes of partitions are estimates, so a request names more of them than would fit.
 const OVERBOOKING: usize = 4;
@@ -41,21 +40,21 @@ pub(super) struct Source<'a> {
 pub(crate) struct Reader<'a> {
     source: Source<'a>,
     cursors: Vec<Cursor<'a>>,
-    requests: JoinSet<(Fetch, Range<Instant>, Response)>,
+    /// Each returns the cursor of every partition that it names, itself, and its response.
+    requests: JoinSet<(Vec<usize>, Fetch, Fetched)>,
     /// The brokers with a request in flight, and the memory that is reserved for each.
     busy: BTreeMap<i32, usize>,
     /// The brokers that get no request until the metadata has been refreshed.
     paused: BTreeSet<i32>,
     /// The brokers whose last request failed.
     suspects: BTreeSet<i32>,
-    /// The response size that each broker is expected to deliver, given its connection and the user's quota.
-    windows: BTreeMap<i32, usize>,
+    windows: BTreeMap<i32, Window>,
     /// The largest response that exceeded its limit, as a broker allows for a single batch.
     oversize_bytes: usize,
     refresh_at: Option<Instant>,
     backoff: Backoff,
     /// When the rate limit allows the next request.
-    throttled_until: Instant,
+    rate_limited_until: Instant,
 }
 
 impl<'a> Reader<'a> {
@@ -72,7 +71,7 @@ impl<'a> Reader<'a> {
             oversize_bytes: 0,
             refresh_at: None,
             backoff: Backoff::new(source.client.config()),
-            throttled_until: Instant::now(),
+            rate_limited_until: Instant::now(),
         }
     }
 
@@ -85,8 +84,8 @@ impl<'a> Reader<'a> {
             tokio::select! {
                 () = time::at(self.refresh_at) => self.refresh().await?,
                 Some(joined) = self.requests.join_next() => {
-                    let (fetch, span, response) = joined.map_err(|why| Error::kafka(why.to_string()))?;
-                    let chunks = self.accept(&fetch, span, response).await?;
+                    let (indexes, fetch, fetched) = joined.map_err(|why| Error::kafka(why.to_string()))?;
+                    let chunks = self.accept(&indexes, &fetch, fetched).await?;
                     self.send_requests();
                     return Ok(Some(chunks));
                 }
@@ -117,19 +116,19 @@ impl<'a> Reader<'a> {
                 break;
             }
             self.busy.insert(broker, reserved);
-            let window = bytes_max.min(*self.windows.entry(broker).or_insert(RESPONSE_BYTES_MIN));
-            let fetch = Fetch { broker, bytes_max: window, wanted: self.fill_request(indexes, bytes_max) };
+            let window = bytes_max.min(self.windows.entry(broker).or_default().bytes());
+            let (indexes, wanted) = self.fill_request(indexes, window).into_iter().unzip();
+            let fetch = Fetch { broker, bytes_max: window, wanted };
             let (client, is_suspect) = (self.source.client.clone(), self.suspects.remove(&broker));
             self.requests.spawn(async move {
-                let sent = Instant::now();
-                let response =
+                let fetched =
                     if is_suspect { fetch.send_while_leader(&client).await } else { fetch.send(&client).await };
-                (fetch, sent..Instant::now(), response)
+                (indexes, fetch, fetched)
             });
         }
     }
 
-    fn fill_request(&mut self, indexes: Vec<usize>, response_bytes: usize) -> Vec<Wanted> {
+    fn fill_request(&mut self, indexes: Vec<usize>, response_bytes: usize) -> Vec<(usize, Wanted)> {
         let (mut wanted, mut free) = (Vec::new(), response_bytes * OVERBOOKING);
         for index in indexes {
             let cursor = &mut self.cursors[index];
@@ -142,42 +141,42 @@ impl<'a> Reader<'a> {
             free = free.saturating_sub(bytes);
             cursor.is_in_flight = true;
             let (name, offset) = (cursor.partition.name.clone(), cursor.left.start);
-            wanted.push(Wanted { cursor: index, name, offset, bytes_max: bytes.min(response_bytes) });
+            wanted.push((index, Wanted { name, offset, bytes_max: bytes.min(response_bytes) }));
         }
         wanted
     }
 
-    async fn accept(
-        &mut self,
-        fetch: &Fetch,
-        span: Range<Instant>,
-        mut response: Response,
-    ) -> Result<Vec<(usize, Chunk)>> {
+    async fn accept(&mut self, indexes: &[usize], fetch: &Fetch, mut fetched: Fetched) -> Result<Vec<(usize, Chunk)>> {
         self.busy.remove(&fetch.broker);
-        self.suspects.extend(response.is_err().then_some(fetch.broker));
+        self.suspects.extend((fetched.outcome == Outcome::Failed).then_some(fetch.broker));
+        let (client, config) = (self.source.client, self.source.client.config());
+        self.windows.entry(fetch.broker).or_default().update(fetch, &fetched, config.request_timeout);
+        let is_throttled = fetched.outcome == Outcome::Throttled;
         // The time that the response has waited for the writer or the rate limit does not count.
-        let (config, elapsed) = (self.source.client.config(), span.end.duration_since(span.start));
-        let deadline = Instant::now() + config.api_timeout.saturating_sub(elapsed);
+        let deadline = match is_throttled {
+            true => client.deadline(),
+            false => Instant::now() + config.api_timeout.saturating_sub(fetched.elapsed),
+        };
         let (mut chunks, mut out_of_range, mut empty, mut bytes) = (Vec::new(), Vec::new(), Vec::new(), 0);
-        for wanted in &fetch.wanted {
-            let cursor = &mut self.cursors[wanted.cursor];
+        for (&index, wanted) in indexes.iter().zip(&fetch.wanted) {
+            let cursor = &mut self.cursors[index];
             cursor.is_in_flight = false;
-            let data = response.as_mut().map_err(|it| it.clone());
-            let data = data.and_then(|all| all.remove(&wanted.name).ok_or_else(|| cursor.no_records()));
-            match data.and_then(|it| Error::check(it.error_code, None).map(|()| it)) {
-                Err(cause) if cause.code == codes::OFFSET_OUT_OF_RANGE => out_of_range.push(wanted.cursor),
+            match fetched.take(wanted) {
+                Err(cause) if cause.code == codes::OFFSET_OUT_OF_RANGE => out_of_range.push(index),
+                // The quota may admit the smaller request that follows.
+                Err(_) if is_throttled && fetch.can_shrink() => {}
                 Err(cause) => cursor.retry(cause, deadline)?,
                 Ok(data) => {
                     // A new leader's last stable offset may still lag.
                     let (size, is_readable) = (batches(&data).len(), data.last_stable_offset >= cursor.left.end);
                     if let Some(chunk) = cursor.advance(data)? {
-                        chunks.push((wanted.cursor, chunk));
+                        chunks.push((index, chunk));
                     } else {
                         // Only one partition of a response gets a batch that exceeds the limits.
                         if is_readable && bytes + wanted.bytes_max <= fetch.bytes_max {
                             cursor.batch_exceeds(wanted.bytes_max);
                         }
-                        empty.push(wanted.cursor);
+                        empty.push(index);
                     }
                     bytes += size;
                 }
@@ -187,37 +186,31 @@ impl<'a> Reader<'a> {
         for index in empty {
             let cursor = &mut self.cursors[index];
             if chunks.is_empty() {
-                cursor.retry(cursor.no_records(), deadline)?;
+                cursor.retry(no_records(), deadline)?;
             } else {
                 cursor.deadline = None;
             }
         }
-        // A response that is too large for the timeout or the quota would fail in every retry.
-        let window = self.windows.entry(fetch.broker).or_default();
-        if response.is_err() {
-            *window = (fetch.bytes_max / 8).max(WINDOW_BYTES_MIN);
-        } else if elapsed < config.request_timeout / 16 {
-            *window = (*window).max(bytes * 4);
-        }
-        if fetch.wanted.iter().any(|it| self.cursors[it.cursor].deadline.is_some()) {
+        // A throttle is no sign of a new leader, and the client already delays the next request.
+        if !is_throttled && indexes.iter().any(|it| self.cursors[*it].deadline.is_some()) {
             self.paused.extend(chunks.is_empty().then_some(fetch.broker));
             self.schedule_refresh();
         } else if self.cursors.iter().all(|it| it.deadline.is_none()) {
-            self.backoff = Backoff::new(self.source.client.config());
+            self.backoff = Backoff::new(config);
         }
         if bytes > fetch.bytes_max {
             self.oversize_bytes = self.oversize_bytes.max(bytes);
         }
-        self.throttle(span.start, bytes).await;
+        self.limit_rate(fetched.sent, bytes).await;
         Ok(chunks)
     }
 
-    async fn throttle(&mut self, sent: Instant, bytes: usize) {
+    async fn limit_rate(&mut self, sent: Instant, bytes: usize) {
         self.source.progress.fetched_bytes.update(|total| total + bytes as u64);
         if let Some(rate) = self.source.rate {
             let cost = Duration::from_secs_f64(bytes as f64 / rate.max(1) as f64);
-            self.throttled_until = self.throttled_until.max(sent) + cost;
-            time::sleep_until(self.throttled_until).await;
+            self.rate_limited_until = self.rate_limited_until.max(sent) + cost;
+            time::sleep_until(self.rate_limited_until).await;
         }
     }
 

@@ -8,11 +8,11 @@
 //! has just been seen to end before it, and every acknowledged offset is checked. That also reveals any other producer.
 
 use super::error::{RestoreError, Result};
-use crate::copy::fetch::{self, Fetch, Wanted};
 use bytes::Bytes;
 use chrono::Utc;
 use futures_util::TryFutureExt;
 use ottla_base::errors::codes;
+use ottla_client::fetch::{self, Fetch, Wanted};
 use ottla_client::{Backoff, Client, Error, Isolation, To, TopicPartition, text};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use ottla_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -23,6 +23,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::ready;
 use std::ops::{Range, RangeInclusive};
+use std::time::Duration;
 
 /// The special timestamps of ListOffsets.
 pub(super) const EARLIEST: i64 = -2;
@@ -31,6 +32,8 @@ pub(super) const LATEST: i64 = -1;
 const DEBUGGING_REPLICA: i32 = -2;
 /// For this long, a run assumes that no other run has written to a partition.
 const TRUSTED_MS: u64 = 1000;
+/// A request quota can delay every request, but by default for at most a second. A longer wait is for written bytes.
+const LONG_THROTTLE: Duration = Duration::from_secs(2);
 /// Version 3 added producer ids, and version 13 replaced topic names with ids.
 const PRODUCE_VERSIONS: RangeInclusive<i16> = 3..=12;
 /// A leader returns these if the batch is not the next one.
@@ -104,10 +107,13 @@ impl<'a> Log<'a> {
 
     /// Fails as a leader that knows the producer would, unless the batch is the next one.
     async fn confirm_end(&self, batch: &Batch, mut confirmed_ms: Option<i64>) -> ottla_client::Result<()> {
-        // The second round is for a process that was suspended during the first.
-        for _ in 0..2 {
+        for round in 0.. {
+            // Any wait for a quota must come before the check, and not between it and the batch.
+            let waited = self.client.wait_for_quota(self.leader(batch.partition).await?).await;
             let now_ms = Utc::now().timestamp_millis();
-            if confirmed_ms.replace(now_ms).is_some_and(|it| it.abs_diff(now_ms) < TRUSTED_MS) {
+            let is_trusted = confirmed_ms.replace(now_ms).is_some_and(|it| it.abs_diff(now_ms) < TRUSTED_MS);
+            // The second round is for a process that was suspended during the first.
+            if is_trusted || (round >= 2 && waited < LONG_THROTTLE) {
                 break;
             }
             if self.log_end_offset(batch.partition).await? != batch.offsets.start {
@@ -171,14 +177,12 @@ impl<'a> Log<'a> {
 
     /// Returns `None` if the record was deleted, or follows the start of an open transaction.
     async fn header_at(&self, partition: usize, offset: i64) -> ottla_client::Result<Option<BatchHeader>> {
-        let name = self.name(partition);
-        let wanted = vec![Wanted { cursor: 0, name: name.clone(), offset, bytes_max: 1 }];
+        let wanted = vec![Wanted { name: self.name(partition), offset, bytes_max: 1 }];
         let request = Fetch { broker: self.leader(partition).await?, bytes_max: 1, wanted };
-        let data = request.send(self.client).await?.remove(&name).ok_or_else(no_result)?;
-        if data.error_code == codes::OFFSET_OUT_OF_RANGE {
-            return Ok(None);
-        }
-        Error::check(data.error_code, None)?;
+        let data = match request.send(self.client).await.take(&request.wanted[0]) {
+            Err(cause) if cause.code == codes::OFFSET_OUT_OF_RANGE => return Ok(None),
+            data => data?,
+        };
         // A new leader's high watermark can lag behind that of the last one.
         if data.high_watermark <= offset {
             return Err(Error::of(codes::OFFSET_NOT_AVAILABLE));

@@ -4,7 +4,7 @@ mod change;
 mod describe;
 
 use ottla_base::ids::is_internal_topic;
-use ottla_client::Client;
+use ottla_client::{Client, Throttling};
 use ottla_java::pattern::{Pattern, PatternError};
 
 use crate::failure::{Exception, Outcome, catch};
@@ -16,7 +16,10 @@ const ACTIONS: [&str; 5] = ["list", "describe", "create", "alter", "delete"];
 pub(crate) async fn main(args: Vec<String>) -> Outcome {
     let prepared = async {
         let options = read_options(&args)?;
-        Ok((connect::of_options(&options).await?, options))
+        let mut config = connect::admin_config(&connect::properties_of(&options)?)?;
+        // Of Kafka's tools, only this one turns off the retries after a quota violation.
+        config.throttling = Throttling::Fail;
+        Ok((connect::with_config(config).await?, options))
     };
     let (client, options) = catch(prepared.await, |thrown| errln!("{}\n{}", thrown.message, thrown.trace()))?;
     catch(act(&client, &options).await, |thrown| {

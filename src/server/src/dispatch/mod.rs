@@ -16,13 +16,14 @@ pub(crate) mod logged;
 use crate::quorum::envelope::Body;
 use crate::request::context::{API_VERSIONS_KEY, Api, ConnectionInfo, Forwarding, Permissions, RequestContext, Spent};
 use crate::request::own_fields::Exchange;
-use crate::request::reply::{HandlerFuture, Reply, throttle_time_in};
+use crate::request::reply::{HandlerFuture, Reply};
 use crate::testing::intercept::{self, OnResponse};
 use bytes::Bytes;
 use kafka_protocol::protocol::{Decodable, Encodable};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::header::RequestHeader;
+use ottla_protocol::throttle::throttle_time_in;
 use std::sync::Arc;
 use std::time::Duration;
 

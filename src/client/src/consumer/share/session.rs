@@ -65,7 +65,7 @@ impl ShareSession {
         let mut open = match self.open.take() {
             Some(open) => open,
             None => {
-                let connection = self.client.session(To::Node(self.node), self.client.deadline()).await?;
+                let connection = self.client.session(To::Node(self.node), &mut self.client.deadline()).await?;
                 Open { connection, epoch: OPEN_EPOCH, partitions: Assignment::new(), acquired: BTreeMap::new() }
             }
         };

@@ -5,8 +5,9 @@
 
 use crate::address::{AddressFault, address_of, explain, reach};
 use crate::doctor::gaps::Cause;
+use ottla_client::connection::left_until;
 use ottla_client::{Config, Node, Request, Session};
-use ottla_net::time::Instant;
+use ottla_net::time::{self, Instant};
 use ottla_protocol::api::Api;
 use std::future::poll_fn;
 use std::ops::RangeInclusive;
@@ -79,6 +80,12 @@ impl Link {
             return Err(failure.clone());
         }
         let version = self.version::<R>(versions)?;
+        // A quota's delay counts only towards the limit for all requests.
+        if let Some(end) = self.session.muted_until {
+            let wait = left_until(end).min(self.time_left);
+            time::sleep(wait).await;
+            self.time_left -= wait;
+        }
         let (start, limit) = (Instant::now(), self.response_timeout.min(self.time_left));
         let response = self.session.ask(request, version, limit).await;
         self.time_left = self.time_left.saturating_sub(start.elapsed());
