@@ -49,8 +49,9 @@ def test_an_empty_selection_is_reported(stage):
 
 
 def test_settings_that_may_not_be_read_are_assumed(stage):
+    stage.copy("--topic events", login("noconfigs")).fails("DESCRIBE_CONFIGS.*--allow-missing settings\\.")
     topics = "events|compacted|appended|transactions|trimmed|large"
-    copy = stage.copy(f"--topic {topics} {NO_WAIT}", login("noconfigs"))
+    copy = stage.copy(f"--topic {topics} {NO_WAIT},settings", login("noconfigs"))
     says(copy, "DESCRIBE_CONFIGS", "assumes cleanup.policy=delete", "has every key")
     same(re.findall(r"Topic (\w+) has gaps", copy.output), ["compacted"])
     client = Client(stage.load(copy).bootstrap)
@@ -60,16 +61,16 @@ def test_settings_that_may_not_be_read_are_assumed(stage):
 
 def test_a_topic_that_may_be_compacted_is_sliced_only_on_request(stage):
     for option in ("--last 2", "--since 2020-01-01", UNTIL):
-        stage.copy(f"--topic compacted {option}", login("noconfigs")).fails("DESCRIBE_CONFIGS.*--allow-missing keys")
-    copy = stage.copy("--topic compacted --last 2 --allow-missing keys", login("noconfigs"))
+        stage.copy(f"--topic compacted {option}", login("noconfigs")).fails("--allow-missing settings,keys")
+    copy = stage.copy("--topic compacted --last 2 --allow-missing settings,keys", login("noconfigs"))
     says(copy, "misses the keys outside the slice")
 
 
-def test_a_missing_topic_or_group_fails_the_copy(stage):
+def test_a_missing_topic_fails_the_copy_but_a_group_without_offsets_does_not(stage):
     stage.copy("--topic events|absent").fails("No topic matches --topic absent.*--allow-missing topics")
     says(stage.copy("--topic events|absent --allow-missing topics"), "No topic matches --topic absent")
-    stage.copy("--topic events --group typo").fails("Group typo .*--allow-missing groups")
-    says(stage.copy("--topic events --group typo --allow-missing groups"), "Group typo has no committed offsets")
+    says(stage.copy("--topic events --group typo"), "No group of --group typo has committed offsets")
+    says(stage.copy("--topic events", login("nogroups")), "only the groups that you may describe", "0 groups")
 
 
 def copy_with_grant(stage, allowed, option="--allow-missing schemas"):
@@ -91,8 +92,12 @@ def copy_with_grant(stage, allowed, option="--allow-missing schemas"):
 
 
 def test_a_denied_subject_or_compatibility_level_fails_the_copy(stage):
-    copy_with_grant(stage, "/schemas|/config", "").fails("denies access to subject .*--allow-missing schemas")
-    copy_with_grant(stage, "/schemas|/subjects", "").fails("level of subject evolved-value.*--allow-missing schemas")
+    copy_with_grant(stage, "/schemas|/config", "").fails(
+        "denies access to subject evolved-value,.*--allow-missing schemas"
+    )
+    copy_with_grant(stage, "/schemas|/subjects", "").fails("level of the registry.*--allow-missing registry-settings")
+    copy_with_grant(stage, "/schemas|/subjects|/config/", "").fails("level of the registry\\.")
+    says(copy_with_grant(stage, "/schemas|/config|/subjects/evolved-value", ""), "evolved-key, which may not exist")
 
 
 def test_on_request_only_the_schemas_of_the_records_must_be_readable(stage):

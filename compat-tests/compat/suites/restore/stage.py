@@ -27,6 +27,7 @@ QUICK_EXPIRY = {"producer.id.expiration.check.interval.ms": 20}
 # The settings that a restore changes while it writes.
 HELD = ["cleanup.policy", "retention.ms", "retention.bytes", "message.timestamp.type", "max.message.bytes"]
 NUMBERS = itertools.count()
+UNCHANGED = "Nothing was changed"
 
 
 def kafka() -> Node:
@@ -117,6 +118,11 @@ class Site(Client):
         return self.stage.run(
             f"restore {copy} --bootstrap-server {through.address if through else self.bootstrap} {line}"
         )
+
+    def tool(self, line: str) -> str:
+        command = self.stage.run(f"{line} --bootstrap-server {self.bootstrap}")
+        command.ends_with(0)
+        return command.output()
 
     def knows_a_producer(self, topic: str, partition: int) -> bool:
         line = f"describe-producers --topic {topic} --partition {partition}"

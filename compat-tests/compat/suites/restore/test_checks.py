@@ -10,9 +10,7 @@ from compat.suites.copy.source import PAST_MS, numbered, write
 from compat.suites.schema_registry.stage import avro, reference
 from compat.support.reader import TIMEOUT
 
-from .stage import Site
-
-UNCHANGED = "Nothing was changed"
+from .stage import UNCHANGED, Site
 
 
 def small(site, config=None, records=None):
@@ -28,7 +26,8 @@ def test_an_existing_topic_must_be_empty_and_have_the_same_partitions(stage):
     site.restore(copy).ends_with(1, "other records", "--as", UNCHANGED)
     site.restore(copy, f"--as {site.create(2)}").ends_with(1, "exists with 2 partitions", UNCHANGED)
     empty = site.create(1, {"segment.ms": "2000000"})
-    site.restore(copy, f"--as {empty}").ends_with(0, "in place of segment.ms=2000000")
+    site.restore(copy, f"--as {empty}").ends_with(1, "exists with segment.ms=2000000", "--delete-config", UNCHANGED)
+    site.restore(copy, f"--as {empty} --config segment.ms=1000000").ends_with(0)
     same((len(site.records(empty)), site.config(empty)), (1, site.config(topic)))
 
 
@@ -80,10 +79,14 @@ def test_a_group_with_members_stops_the_restore(stage):
 
 def test_masked_partial_and_unfinished_copies(stage):
     site = stage.one_node()
-    topic, whole = small(site)
+    topic, whole = small(site, records=[{"key": "k", "value": "v"}] * 2)
     copy = site.copy(f"--topic {topic} --mask-all --last 1")
     site.restore(copy, "--as new").ends_with(1, "--allow masked", UNCHANGED)
     site.restore(copy, "--as new --allow masked").ends_with(0, "only a part .* --last")
+    # An earlier release wrote no `source`.
+    seed = copy / "seed.yaml"
+    seed.write_text(re.sub(r"(?m)^( *)source:\n(\1 .*\n)*", "", seed.read_text()))
+    site.restore(copy, "--as older").ends_with(1, "--allow masked", UNCHANGED)
     (whole / "seed.yaml").unlink()
     site.restore(whole, "--as other").ends_with(1, "the copy is incomplete", UNCHANGED)
 
@@ -97,12 +100,16 @@ def test_schema_ids_must_mean_the_same(stage):
     id = registry(source, "string")
     same(registry(other, "bytes"), id)
     site = Site(stage, source.bootstrap)
-    topic, without = small(site, records=[{"value": id.to_bytes(5) + b"\x08lamp"}])
+    topic = site.create(1)
+    write(Producer(site.settings), topic, [{"value": id.to_bytes(5) + b"\x08lamp"}])
+    without = site.copy(f"--topic {topic} --allow-missing schemas")
     copy = site.copy(f"--topic {topic} --schema-registry {source.registry.url}")
     site.restore(without, "--as new").ends_with(1, "not in the copy", "--allow unchecked-schemas", UNCHANGED)
     site.restore(copy, "--as new").ends_with(1, "Add --schema-registry", UNCHANGED)
     for node, message in ((other, f"Schema {id} of the registry differs"), (empty, f"no schema {id}")):
-        site.restore(copy, f"--as new --schema-registry {node.registry.url}").ends_with(1, message, UNCHANGED)
+        site.restore(copy, f"--as new --no-schemas --schema-registry {node.registry.url}").ends_with(
+            1, message, UNCHANGED
+        )
     site.restore(copy, f"--as new --schema-registry {source.registry.url}").ends_with(0)
     site.restore(without, "--as unchecked --allow unchecked-schemas").ends_with(0)
 

@@ -19,25 +19,35 @@ const OTHER_REGISTRY: &str = "Check --schema-registry, or use an empty registry.
 pub(super) enum RestoreError {
     Client(Error),
     Load(Box<LoadError>),
-    Denied {
-        operation: &'static str,
-        resource: String,
-    },
-    NoMatch {
-        pattern: String,
-        names: Vec<String>,
-    },
-    SeveralForOneName {
-        count: usize,
-    },
-    Masked {
-        topic: String,
-    },
-    InvalidSetting {
+    Denied { operation: &'static str, resource: String },
+    NoMatch { pattern: String, names: Vec<String> },
+    SeveralForOneName { count: usize },
+    Masked { topic: String },
+    Setting(SettingError),
+    Partitions { topic: String, found: usize, wanted: usize },
+    FewReplicas { topic: String, found: usize, wanted: usize },
+    OtherRestore { topic: String },
+    OtherRecords { partition: TopicPartition },
+    Restamped { topic: String },
+    Truncated { partition: TopicPartition },
+    FilesChanged { topic: String },
+    Rejected { topic: String, cause: Error },
+    RejectedHold { topic: String, cause: Error },
+    Replicas { topic: String, cause: Error },
+    LiveGroups { groups: Vec<String> },
+    DeniedGroup { group: String },
+    GroupType { group: String, is_share: bool },
+    NoShareGroups { group: String },
+    Schema(SchemaError),
+}
+
+#[derive(Debug)]
+pub(super) enum SettingError {
+    Invalid {
         topic: String,
         why: String,
     },
-    AssumedSettings {
+    Assumed {
         topic: String,
     },
     /// Each has a key, the target's value and the copy's.
@@ -59,57 +69,6 @@ pub(super) enum RestoreError {
         retention_bytes: i64,
         partition_bytes: u64,
     },
-    Partitions {
-        topic: String,
-        found: usize,
-        wanted: usize,
-    },
-    FewReplicas {
-        topic: String,
-        found: usize,
-        wanted: usize,
-    },
-    OtherRestore {
-        topic: String,
-    },
-    OtherRecords {
-        partition: TopicPartition,
-    },
-    Restamped {
-        topic: String,
-    },
-    Truncated {
-        partition: TopicPartition,
-    },
-    FilesChanged {
-        topic: String,
-    },
-    Rejected {
-        topic: String,
-        cause: Error,
-    },
-    RejectedHold {
-        topic: String,
-        cause: Error,
-    },
-    Replicas {
-        topic: String,
-        cause: Error,
-    },
-    LiveGroups {
-        groups: Vec<String>,
-    },
-    DeniedGroup {
-        group: String,
-    },
-    GroupType {
-        group: String,
-        is_share: bool,
-    },
-    NoShareGroups {
-        group: String,
-    },
-    Schema(SchemaError),
 }
 
 #[derive(Debug)]
@@ -139,6 +98,12 @@ impl RestoreError {
 impl From<Error> for RestoreError {
     fn from(error: Error) -> RestoreError {
         RestoreError::Client(error)
+    }
+}
+
+impl From<SettingError> for RestoreError {
+    fn from(error: SettingError) -> RestoreError {
+        RestoreError::Setting(error)
     }
 }
 
@@ -175,47 +140,7 @@ impl fmt::Display for RestoreError {
                 "Topic {topic} is masked in the copy, so it does not have the original records. To write the masked \
                  ones, add --allow masked"
             ),
-            Self::InvalidSetting { topic, why } => {
-                write!(f, "A setting of topic {topic} is invalid: {why}. Set it with --config")
-            }
-            Self::AssumedSettings { topic } => write!(
-                f,
-                "The copy is missing the settings of topic {topic}, so it is unknown whether it was compacted. Add \
-                 --config cleanup.policy=compact or cleanup.policy=delete, and its other settings. To keep all its \
-                 records forever, add --allow missing-settings"
-            ),
-            Self::Conflicts { topic, conflicts } => {
-                let list = |at: usize| Vec::from_iter(conflicts.iter().map(|it| format!("{}={}", it[0], it[at])));
-                write!(
-                    f,
-                    "Topic {topic} exists with {}, but the copy has {}. Choose a value with --config, or keep the \
-                     topic's with --delete-config {}",
-                    list(1).join(" and "),
-                    list(2).join(" and "),
-                    conflicts[0][0]
-                )
-            }
-            Self::Forgotten { topic, forgotten } => write!(
-                f,
-                "Topic {topic} had its own {}, which an interrupted restore has replaced. That run has printed the \
-                 value. Restore this topic alone, with --config {}=VALUE",
-                forgotten.join(" and "),
-                forgotten.join("=VALUE --config ")
-            ),
-            Self::Expired { topic, retention_ms, age_ms } => write!(
-                f,
-                "The oldest record for topic {topic} is {} old, so retention.ms={retention_ms} would delete records \
-                 right after the restore. To keep them, add --config retention.ms=-1. To let them expire, add --allow \
-                 expiry",
-                age(*age_ms)
-            ),
-            Self::TooLarge { topic, retention_bytes, partition_bytes } => write!(
-                f,
-                "A partition of topic {topic} takes about {} without compression, so retention.bytes={retention_bytes} \
-                 may delete records right after the restore. To keep them, add --config retention.bytes=-1. To let \
-                 them expire, add --allow expiry",
-                bytes(*partition_bytes)
-            ),
+            Self::Setting(error) => write!(f, "{error}"),
             Self::Partitions { topic, found, wanted } => write!(
                 f,
                 "Topic {topic} exists with {}, but the copy has {wanted}. {ELSEWHERE}",
@@ -288,6 +213,54 @@ impl fmt::Display for RestoreError {
                  with kafka-features, or add --allow missing-share-groups"
             ),
             Self::Schema(error) => write!(f, "{error}"),
+        }
+    }
+}
+
+impl fmt::Display for SettingError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Invalid { topic, why } => {
+                write!(f, "A setting of topic {topic} is invalid: {why}. Set it with --config")
+            }
+            Self::Assumed { topic } => write!(
+                f,
+                "The copy is missing the settings of topic {topic}, so it is unknown whether it was compacted. Add \
+                 --config cleanup.policy=compact or cleanup.policy=delete, and its other settings. To keep all its \
+                 records forever, add --allow missing-settings"
+            ),
+            Self::Conflicts { topic, conflicts } => {
+                let list = |at: usize| Vec::from_iter(conflicts.iter().map(|it| format!("{}={}", it[0], it[at])));
+                write!(
+                    f,
+                    "Topic {topic} exists with {}, but the copy has {}. Choose a value with --config, or keep the \
+                     topic's with --delete-config {}",
+                    list(1).join(" and "),
+                    list(2).join(" and "),
+                    conflicts[0][0]
+                )
+            }
+            Self::Forgotten { topic, forgotten } => write!(
+                f,
+                "Topic {topic} had its own {}, which an interrupted restore has replaced. That run has printed the \
+                 value. Restore this topic alone, with --config {}=VALUE",
+                forgotten.join(" and "),
+                forgotten.join("=VALUE --config ")
+            ),
+            Self::Expired { topic, retention_ms, age_ms } => write!(
+                f,
+                "The oldest record for topic {topic} is {} old, so retention.ms={retention_ms} would delete records \
+                 right after the restore. To keep them, add --config retention.ms=-1. To let them expire, add --allow \
+                 expiry",
+                age(*age_ms)
+            ),
+            Self::TooLarge { topic, retention_bytes, partition_bytes } => write!(
+                f,
+                "A partition of topic {topic} takes about {} without compression, so retention.bytes={retention_bytes} \
+                 may delete records right after the restore. To keep them, add --config retention.bytes=-1. To let \
+                 them expire, add --allow expiry",
+                bytes(*partition_bytes)
+            ),
         }
     }
 }

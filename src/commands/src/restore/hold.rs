@@ -3,7 +3,7 @@
 //! Kafka has no place for a note on a topic, so a marker in `retention.bytes` is all that one run leaves to the next. Its
 //! high bits identify the records. Its low bits say which of the held settings the topic had set itself.
 
-use super::error::{RestoreError, Result};
+use super::error::{Result, SettingError};
 use super::scan::Summary;
 use super::settings::{POLICY, RETENTION_BYTES, RETENTION_MS, Settings, TIMESTAMP_TYPE, is_same, pairs};
 use ottla_client::Properties;
@@ -166,7 +166,7 @@ pub(super) fn prepared(topic: &str, current: &[Entry], settings: &Settings, summ
     if forgotten.is_empty() {
         Ok(prepared)
     } else {
-        Err(RestoreError::Forgotten { topic: topic.to_owned(), forgotten })
+        Err(SettingError::Forgotten { topic: topic.to_owned(), forgotten }.into())
     }
 }
 

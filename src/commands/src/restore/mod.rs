@@ -36,7 +36,7 @@ use crate::progress::{self, note};
 use crate::words::{bytes, counted, some_of, time};
 use backup::{Backup, Topic};
 use chrono::Utc;
-use error::{RestoreError, Result};
+use error::{RestoreError, Result, SettingError};
 use hold::Hold;
 use ottla_client::{Client, Error, Properties};
 use ottla_kafka_tools::outln;
@@ -193,7 +193,7 @@ async fn inspect(client: &Client, target: &mut Target, options: &Options) -> Res
     }
     let is_assumed = topic.source.is_assumed && !settings.own().contains_key(POLICY);
     if is_assumed && !options.allow.contains(&Allow::MissingSettings) {
-        return Err(RestoreError::AssumedSettings { topic: topic.name.clone() });
+        return Err(SettingError::Assumed { topic: topic.name.clone() }.into());
     }
     match options.allow.contains(&Allow::Expiry) {
         true => Ok(()),

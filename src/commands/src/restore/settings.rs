@@ -3,7 +3,7 @@
 //! `--config` comes first, then what the source or the target topic has set itself, and last what the source inherited.
 
 use super::backup::Topic;
-use super::error::{RestoreError, Result};
+use super::error::{Result, SettingError};
 use super::scan::Summary;
 use ottla_client::Properties;
 use ottla_config::{Scope, table, topic};
@@ -46,13 +46,15 @@ impl Settings {
         settings.inherited.retain(|key, _| !deleted.contains(key));
         settings.inherited = pairs(FALLBACKS).into_iter().chain(settings.inherited).collect();
         settings.chosen = config.clone();
-        let invalid = |why: String| RestoreError::InvalidSetting { topic: topic.name.clone(), why };
+        let invalid = |why: String| SettingError::Invalid { topic: topic.name.clone(), why };
         // The checks of retention read these values before the cluster validates them.
         for (key, value) in config.iter().filter(|(key, _)| table::find(Scope::Topic, key).is_some()) {
             topic::parse_one(key, value).map_err(|why| invalid(why.0))?;
         }
         if settings.value(RETENTION_BYTES).and_then(as_marker).is_some() {
-            return Err(invalid(format!("{RETENTION_BYTES} shows that it was copied during an unfinished restore")));
+            return Err(
+                invalid(format!("{RETENTION_BYTES} shows that it was copied during an unfinished restore")).into()
+            );
         }
         Ok(settings)
     }
@@ -63,7 +65,7 @@ impl Settings {
         let conflicts = both.filter(|[key, own, copied]| !self.chosen.contains_key(*key) && !is_same(key, own, copied));
         match Vec::from_iter(conflicts.map(|it| it.map(String::clone))) {
             conflicts if conflicts.is_empty() => Ok(()),
-            conflicts => Err(RestoreError::Conflicts { topic: topic.to_owned(), conflicts }),
+            conflicts => Err(SettingError::Conflicts { topic: topic.to_owned(), conflicts }.into()),
         }
     }
 
@@ -108,12 +110,12 @@ impl Settings {
     pub(super) fn check_retention(&self, topic: &str, summary: &Summary, now_ms: i64) -> Result<()> {
         let age_ms = now_ms - summary.oldest_timestamp.unwrap_or(now_ms);
         if let Some(retention_ms) = self.retention(RETENTION_MS).filter(|limit| age_ms > *limit) {
-            return Err(RestoreError::Expired { topic: topic.to_owned(), retention_ms, age_ms });
+            return Err(SettingError::Expired { topic: topic.to_owned(), retention_ms, age_ms }.into());
         }
         let partition_bytes = summary.partitions.iter().map(|it| it.bytes).max().unwrap_or(0);
         match self.retention(RETENTION_BYTES).filter(|limit| partition_bytes > *limit as u64) {
             Some(retention_bytes) => {
-                Err(RestoreError::TooLarge { topic: topic.to_owned(), retention_bytes, partition_bytes })
+                Err(SettingError::TooLarge { topic: topic.to_owned(), retention_bytes, partition_bytes }.into())
             }
             None => Ok(()),
         }
