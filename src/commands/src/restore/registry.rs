@@ -71,24 +71,21 @@ impl<'a> Registry<'a> {
         body
     }
 
-    /// Whether `found`, which the registry has under the id of a schema, is that schema.
-    pub(super) async fn is_same(&self, index: usize, found: Value) -> Result<bool> {
-        if self.has_same_texts(index, found).await? {
-            return Ok(true);
-        }
-        // A registry may store an imported schema in its own layout, and then only its lookup can tell.
+    /// A registry may store an imported schema in its own layout, and then only its lookup can tell that it is the same.
+    async fn is_looked_up(&self, index: usize, found: &Value) -> bool {
         let (Schema { subject, id, .. }, body) = (&self.schemas[index], self.body(index));
         let looked_up = self.client.call(Method::POST, &["subjects", subject], &[DELETED], Some(&body)).await;
-        Ok(looked_up.is_ok_and(|it| it["id"] == *id))
+        looked_up.is_ok_and(|it| it["id"] == *id && it["schema"] == found["schema"])
     }
 
-    /// Compares a schema and its references. A reference may have another subject and version in the registry.
-    async fn has_same_texts(&self, index: usize, found: Value) -> Result<bool> {
+    /// Compares a schema and its references with the registry's. A reference may have another subject and version there.
+    pub(super) async fn is_same(&self, index: usize, found: Value) -> Result<bool> {
         let all = self.schemas;
         let (mut pending, mut seen) = (vec![(index, all[index].subject.clone(), found)], BTreeSet::new());
         while let Some((index, parent, found)) = pending.pop() {
             let references = found["references"].as_array().map_or(&[][..], Vec::as_slice);
-            if !has_same_text(&all[index], &found) || references.len() != all[index].references.len() {
+            let has_text = has_same_text(&all[index], &found) || self.is_looked_up(index, &found).await;
+            if !has_text || references.len() != all[index].references.len() {
                 return Ok(false);
             }
             for (name, target) in &all[index].references {
