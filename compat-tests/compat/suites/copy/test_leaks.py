@@ -60,7 +60,8 @@ def test_fields_of_all_formats_and_undecodable_records(stage):
     fields = [f"{topic}, in field customer.name of 3 records" for topic in TOPICS]
     copy = stage.copy(f"{line} {stage.with_registry}").fails(*fields, "undecodable, in the value of 1 record")
     same(copy.containing(*NAMES), [])
-    stage.copy(line).fails("orders-avro, in the value of 3", "orders-protobuf, in the value of 3")
+    copy = stage.copy(f"{line} --allow-missing schemas")
+    copy.fails("orders-avro, in the value of 3", "orders-protobuf, in the value of 3")
 
 
 def test_group_metadata_and_schemas(stage):

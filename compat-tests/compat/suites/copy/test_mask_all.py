@@ -59,11 +59,11 @@ def test_no_original_value_is_in_the_seed(stage):
     with source.consumer("mailer") as consumer:
         consumer.commit(offsets=[TopicPartition("users", 0, 1, bookmark)], asynchronous=False)
     secrets = [*(text.encode() for text in texts), *binaries]
-    unmasked = stage.copy("--topic .* --group mailer", PLAINTEXT, source.bootstrap)
+    unmasked = stage.copy("--topic .* --group mailer --allow-missing schemas:others", PLAINTEXT, source.bootstrap)
     same(readable(unmasked.succeeds(), secrets), secrets)
 
     keeps = "--keep plan --keep @header.source --keep plna --keep-names email seen"
-    copy = source.copy(f"--group mailer --mask-all --mask raw.card {keeps}")
+    copy = source.copy(f"--group mailer --mask-all --mask raw.card {keeps} --allow-missing schemas:others")
     says(copy, "Kept: @header.source, plan ", "Also readable: ", "without known fields in topic others")
     same(readable(copy, secrets), [])
     assert copy.output.splitlines()[-1].startswith("--keep plna matched nothing."), copy.output

@@ -79,7 +79,7 @@ def test_a_mask_matches_in_any_letter_case(stage):
 def test_a_topic_without_a_match_is_reported(stage):
     source = OwnSource(stage, {"users": [USER], "legacy": [{"value": '{"mail": "bob@corp.test"}'}], "empty": []})
     says(source.copy("--mask email"), "  nothing in topic legacy\n")
-    last = source.copy("--mask email --mask mail").succeeds().output.splitlines()[-1]
+    last = source.copy("--mask email --mask mail").succeeds().output.splitlines()[-2]
     assert last.startswith("The mask email matched nothing in topic legacy."), last
     source.copy("--mask-in users email --mask-in legacy email").fails("--mask-in legacy email matched nothing")
 

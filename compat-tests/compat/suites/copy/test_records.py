@@ -11,7 +11,8 @@ from .source import CODECS, COMPARED, DROPPED, NO_WAIT, write
 from .stage import login, same_items
 
 ALL = "|".join(COMPARED)
-EVERYTHING = f"--topic {ALL} --group billing {NO_WAIT}"
+GAPS = f"{NO_WAIT},schemas:unusual"
+EVERYTHING = f"--topic {ALL} --group billing {GAPS}"
 
 
 def compare_everything(stage, broker):
@@ -64,7 +65,7 @@ def test_reset(stage):
 
 
 def compare_with_kcat(topics, stage):
-    client = stage.copied(" ".join([NO_WAIT, *(f"--topic {topic}" for topic in topics)]))
+    client = stage.copied(" ".join([GAPS, *(f"--topic {topic}" for topic in topics)]))
     same({topic for topic, _ in client.partitions("[^_].*")}, set(topics))
     stage.compare(client, "|".join(topics))
     for topic in topics:

@@ -49,7 +49,7 @@ def test_registry_requests_overlap(stage):
     barriers: dict[str, threading.Barrier] = {}
 
     def wait_for_all_topics(path, _):
-        if not path.startswith("/subjects?"):
+        if not path.startswith(("/subjects?", "/config?")):
             barriers.setdefault(re.sub(r"\d", "", path), threading.Barrier(len(names))).wait(TIMEOUT.seconds)
         try:
             with urllib.request.urlopen(node.registry.url + path, timeout=TIMEOUT.seconds) as response:

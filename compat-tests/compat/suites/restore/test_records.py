@@ -14,7 +14,7 @@ SETTINGS = ["cleanup.policy", "retention.ms", "retention.bytes", "message.timest
 
 def everything(make_site, stage):
     source, site = stage.case.run.shared(running_source, stage.case.run), make_site(stage)
-    copy = Site(stage, source.bootstrap).copy(f"--topic {'|'.join(TOPICS)} {NO_WAIT}")
+    copy = Site(stage, source.bootstrap).copy(f"--topic {'|'.join(TOPICS)} {NO_WAIT},schemas:unusual")
     site.restore(copy).ends_with(0, f"of {len(TOPICS)} topics and 2 groups")
     for topic in TOPICS:
         same(site.partitions(topic), source.partitions(topic))

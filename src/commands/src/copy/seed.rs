@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 pub(super) fn text(schema_entries: &str, topic_entries: &str, found: &Found, registry: &RegistrySettings) -> String {
     let usage = "# Start a broker with it: ottla --ephemeral --seed seed.yaml";
     let (seeded, source) = (groups("groups", &found.seeded), source_of_cluster(found, registry));
-    format!("{FIRST_LINE}\n{usage}\n{schema_entries}topics:\n{topic_entries}{seeded}{source}{LAST_LINE}\n")
+    format!("{FIRST_LINE}\n{usage}\n{schema_entries}{source}topics:\n{topic_entries}{seeded}{LAST_LINE}\n")
 }
 
 /// Formats what `ottla restore` needs to know about the original cluster.

@@ -60,6 +60,10 @@ pub(super) struct Written {
     pub unknown_ids: BTreeSet<SchemaId>,
     /// Whether an unmasked key, and whether a value, seems so but may be from `LongSerializer`.
     pub has_longs: [bool; 2],
+    /// The number of further records whose value seems so but has 8 bytes, and their ids.
+    long_values: (usize, BTreeSet<SchemaId>),
+    /// Whether a value has another size, so that the topic is not one of numbers.
+    has_other_values: bool,
     /// The number of records with a header name that is not UTF-8.
     altered: usize,
 }
@@ -88,13 +92,16 @@ impl TopicWriter {
             };
             if may_be_long(bytes, framing.prefix_bytes) {
                 self.written.has_longs[side as usize] |= masked.is_none();
-                continue;
-            }
-            is_schema_missing = true;
-            if self.written.unknown_ids.len() <= UNKNOWN_IDS_MAX {
-                self.written.unknown_ids.insert(framing.id);
+                if side == Side::Value {
+                    self.written.long_values.0 += usize::from(!is_schema_missing);
+                    add_id(&mut self.written.long_values.1, framing.id);
+                }
+            } else {
+                is_schema_missing = true;
+                add_id(&mut self.written.unknown_ids, framing.id);
             }
         }
+        self.written.has_other_values |= record.payloads[1].is_some_and(|it| it.len() != size_of::<i64>());
         let Record { payloads, headers, .. } = *masked.map_or(record, |it| &it.record);
         self.written.without_schema += usize::from(is_schema_missing);
         self.written.altered += usize::from(headers.iter().any(|(key, _)| str::from_utf8(key).is_err()));
@@ -138,6 +145,12 @@ impl TopicWriter {
         }
         self.sources.finish(spool, dir, &mut self.files, partitioner, topic, groups).await?;
         self.written.files = self.files.finish(spool, dir).await?;
+        if self.written.has_other_values {
+            let (records, ids) = std::mem::take(&mut self.written.long_values);
+            self.written.without_schema += records;
+            ids.into_iter().for_each(|id| add_id(&mut self.written.unknown_ids, id));
+            self.written.has_longs[Side::Value as usize] = false;
+        }
         if self.written.altered > 0 {
             note(&format!(
                 "Topic {} has {} with a header name that is not UTF-8. The invalid bytes were replaced.",
@@ -146,5 +159,11 @@ impl TopicWriter {
             ));
         }
         Ok(self.written)
+    }
+}
+
+fn add_id(ids: &mut BTreeSet<SchemaId>, id: SchemaId) {
+    if ids.len() <= UNKNOWN_IDS_MAX {
+        ids.insert(id);
     }
 }
