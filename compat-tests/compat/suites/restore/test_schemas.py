@@ -1,7 +1,11 @@
 """A restore imports the copy's schemas with their ids and settings, and replaces nothing in the registry."""
 
+import re
+import tarfile
+
 from confluent_kafka import Producer
 
+from compat import cache
 from compat.harness import same
 from compat.suites.copy import orders
 from compat.suites.copy.source import running_source, write
@@ -109,3 +113,22 @@ def test_dead_letters_and_numbers_hide_no_real_gap(stage):
     backup = source.copy(f"--topic topic.* {option} {accepted}")
     site.restore(backup).ends_with(1, "Add --schema-registry", UNCHANGED)
     site.restore(backup, into).ends_with(0, "Imported 1 schema version")
+
+
+def test_the_copies_of_earlier_releases_restore(stage):
+    archives = sorted((cache.ROOT / "tests" / "formats").glob("format-*.tar.gz"), key=lambda it: (len(it.name), it))
+    # Format 5 is the first with `ottla copy`.
+    assert archives[4:], archives
+    for archive in archives[4:]:
+        home = stage.directory()
+        with tarfile.open(archive) as tar:
+            tar.extractall(home, [it for it in tar if it.name.startswith("./seeded-stopped/copy")], filter="data")
+        site, registry, option = with_registry(stage)
+        command = site.restore(home / "seeded-stopped" / "copy", option)
+        command.ends_with(0, "Imported 5 schema versions", "4 records of 2 topics and 1 group", "may be missing groups")
+        same(site.config("users")["cleanup.policy"], "compact")
+        assert re.search(r"billing +orders +0 +1 +3 +2 ", site.tool("kafka-consumer-groups --describe --group billing"))
+        order = registry.get("/subjects/orders-value/versions/latest")
+        same((order["id"], order["guid"]), (21, "01020304-0506-0708-090a-0b0c0d0e0f10"))
+        same((order["metadata"]["properties"]["owner"], order["ruleSet"]["domainRules"][0]["name"]), ("ann", "named"))
+        same(registry.get("/config/orders-value")["compatibilityLevel"], "FULL")
