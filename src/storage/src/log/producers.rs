@@ -162,8 +162,9 @@ impl ProducerStateEntry {
         // Only its timestamp distinguishes the retry of an inherited batch from a new one that reuses its sequences.
         let may_be_retried = |b: &&BatchMetadata| b.last_offset >= inherited_end || b.timestamp == header.max_timestamp;
         let has_sequences = |b: &&BatchMetadata| b.last_seq == last_seq && b.first_seq() == header.base_sequence;
-        // Sequences advance no faster than offsets, so they have not wrapped around since such a batch.
-        let is_recent = |b: &&BatchMetadata| self.last_data_offset() - b.last_offset < i64::from(i32::MAX / 2);
+        // Sequences advance no faster than offsets, so they have neither wrapped around nor restarted since then.
+        let oldest = inherited_end.max(self.last_data_offset() - i64::from(i32::MAX / 2));
+        let is_recent = |b: &&BatchMetadata| b.last_offset >= oldest;
         let earlier = self.taken_over.iter().flat_map(|it| it.iter()).filter(|b| has_sequences(b) && is_recent(b));
         self.batches.iter().filter(has_sequences).chain(earlier).find(may_be_retried).copied()
     }

@@ -105,6 +105,20 @@ fn a_new_leader_recognises_the_old_leaders_batches_after_five_further_ones() {
 }
 
 #[test]
+fn a_new_leader_writes_the_sequences_that_a_producer_reuses_after_an_undelete() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [mut old, mut new] = dirs.each_ref().map(|dir| open(dir, LogConfig::default(), OpenParams::default()));
+    (0..12).for_each(|sequence| _ = append(&mut old, producer_batch(7, 0, sequence, 1)));
+    [&mut old, &mut new].into_iter().for_each(|log| log.set_inherited_end(12));
+    (0..2).for_each(|sequence| _ = append(&mut old, producer_batch(7, 0, sequence, 1)));
+    let bytes = old.snapshot().read(0, 1 << 20, 14, true).unwrap().read_all().unwrap();
+    new.append_as_follower(&bytes, EPOCH, now(1)).unwrap();
+    for sequence in 2..14 {
+        assert_eq!(append(&mut new, producer_batch(7, 0, sequence, 1)).first_offset, i64::from(sequence) + 12);
+    }
+}
+
+#[test]
 fn a_duplicate_returns_the_original_offset_and_a_sequence_gap_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(&dir, LogConfig::default(), OpenParams::default());
