@@ -59,8 +59,8 @@ pub(crate) struct RestoreArguments {
 
     /// Accept a copy that is rejected by default.
     ///
-    /// WHAT is expiry, masked, missing-settings, missing-share-groups or unchecked-schemas. With expiry, retention may
-    /// delete restored records at once. Separate the values with commas, or repeat the option.
+    /// WHAT is expiry, masked, missing-registry-settings, missing-settings, missing-share-groups or unchecked-schemas.
+    /// With expiry, retention may delete restored records at once. Separate the values with commas, or repeat the option.
     #[arg(long, value_name = "WHAT", value_delimiter = ',', help_heading = "Selection")]
     allow: Vec<Allow>,
 

@@ -2,6 +2,8 @@
 
 import re
 import tarfile
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from confluent_kafka import Producer
 
@@ -29,6 +31,27 @@ def versions(registry):
 
 def record(id):
     return {"value": b"\0" + id.to_bytes(4) + b"\x08lamp"}
+
+
+def denying(stage, registry, denied):
+    """Returns the option for a proxy of the registry that denies the requests which match, such as `PUT /mode`."""
+
+    class Handler(BaseHTTPRequestHandler):
+        def forward(self):
+            line, sent = f"{self.command} {self.path}", self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            status, body = 403, b'{"error_code":40301,"message":"denied"}'
+            if not re.match(denied, line):
+                status, _, body = registry.http(line, sent or None)
+            self.send_response_only(status)
+            self.end_headers()
+            self.wfile.write(body)
+
+    for method in ("GET", "POST", "PUT", "DELETE"):
+        setattr(Handler, f"do_{method}", Handler.forward)
+    server = stage.stack.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), Handler))
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    stage.stack.callback(server.shutdown)
+    return f"--schema-registry http://127.0.0.1:{server.server_port}"
 
 
 def test_stock_deserializers_read_all_formats_from_an_empty_registry(stage):
@@ -92,6 +115,54 @@ def test_a_registry_in_use_keeps_its_settings_and_schemas(stage):
     same(new.get(f"/mode/{topic}-value?defaultToGlobal=true"), {"mode": "READWRITE"})
     site.restore(whole, f"{option} --as again --no-schemas").ends_with(0)
     same(new.get("/subjects"), ["theirs", f"{topic}-value"])
+
+
+def test_a_deleted_subject_returns_but_a_subject_in_use_stays_as_it_is(stage):
+    site, registry, option = with_registry(stage)
+    topic = site.create(1)
+    subject = f"/subjects/{topic}-value"
+    ids = [registry.register(f"{topic}-value", avro(item="string", more=("int", n))) for n in range(3)]
+    write(Producer(site.settings), topic, map(record, ids))
+    registry.call(f"DELETE {subject}/versions/3")
+    copy = site.copy(f"--topic {topic} {option}")
+    registry.call(f"DELETE {subject}/versions/2")
+    site.restore(copy, f"{option} --as first").ends_with(0, "Version 2 of subject .* is deleted")
+    same(registry.get(f"{subject}/versions"), [1])
+    registry.call(f"DELETE {subject}")
+    site.restore(copy, f"{option} --as second").ends_with(0, "Imported 2 schema versions")
+    same(registry.get(f"{subject}/versions"), [1, 2])
+
+    # The first run ends between the import of the deleted version and its deletion.
+    site, registry, option = with_registry(stage)
+    site.restore(copy, denying(stage, registry, "DELETE")).ends_with(1, "no topic was changed")
+    site.restore(copy, option).ends_with(0)
+    same(registry.get(f"{subject}/versions"), [1, 2])
+    registry.refuses(40409, f"GET /mode/{topic}-value")
+
+
+def test_a_user_who_may_only_register_can_follow_the_advice(stage):
+    source, old, option = with_registry(stage)
+    topic = source.create(1)
+    write(Producer(source.settings), topic, [record(old.register(f"{topic}-value", avro(item="string")))])
+    old.level("FULL")
+    copy = source.copy(f"--topic {topic} {option}")
+    site, new, _ = with_registry(stage)
+    option = denying(stage, new, r"\w+ /(mode|config)")
+    site.restore(copy, option).ends_with(1, "--allow missing-registry-settings", UNCHANGED)
+    option += " --allow missing-registry-settings"
+    site.restore(copy, option).ends_with(1, "PUT /mode\\?force=true", UNCHANGED)
+    new.call("PUT /mode?force=true", {"mode": "IMPORT"})
+    site.restore(copy, option).ends_with(0, "Imported 1 schema version")
+
+
+def test_a_denied_id_is_not_taken_for_a_number(stage):
+    source, registry, _ = with_registry(stage)
+    topic = source.create(1)
+    id = registry.register(f"{topic}-key", {"schema": '"long"'})
+    write(Producer(source.settings), topic, [{"key": id.to_bytes(5) + b"\x80\x80\x01", "value": "v"}])
+    option = denying(stage, registry, "GET /schemas|GET /subjects/.*-key")
+    command = stage.run(f"copy --bootstrap-server {source.bootstrap} --topic {topic} {option} --to {stage.directory()}")
+    command.ends_with(1, f"denies access to those ids.*--allow-missing schemas:{topic}:{id}")
 
 
 def test_dead_letters_and_numbers_hide_no_real_gap(stage):

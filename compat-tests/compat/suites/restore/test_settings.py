@@ -32,7 +32,7 @@ def prepared_topic(make_site, stage):
     same({key: site.config(name)[key] for key in own}, own)
 
     name = site.create(1, {"retention.ms": "2592000000"})
-    assert "needs --config retention.ms=2592000000" in interrupt(site, copy, f"--as {name}")
+    assert "alone, with --topic, and add --config retention.ms=2592000000" in interrupt(site, copy, f"--as {name}")
     site.restore(copy, f"--as {name}").ends_with(1, "--config retention.ms=VALUE", UNCHANGED)
     site.restore(copy, f"--as {name} --config retention.ms=2592000000").ends_with(0)
     same((len(site.records(name)), site.config(name)["retention.ms"]), (1, "2592000000"))
@@ -42,11 +42,14 @@ test_a_prepared_topic_keeps_its_settings_across_a_kill = partial(prepared_topic,
 test_a_prepared_topic_keeps_its_settings_across_a_kill_on_kafka = partial(prepared_topic, Stage.kafka)
 
 
-def test_the_retention_of_a_prepared_topic_is_checked(stage):
+def test_the_retention_and_compaction_of_a_prepared_topic_are_checked(stage):
     site = Site(stage, stage.plain(settings={"log.retention.ms": -1}).start().bootstrap)
     _, copy = small(site, records=numbered("old", 3))
     name = site.create(1, {"retention.ms": "60000"})
     site.restore(copy, f"--as {name}").ends_with(1, "retention.ms=60000 would delete", UNCHANGED)
+    name = site.create(1, {"cleanup.policy": "compact"})
+    site.restore(copy, f"--as {name}").ends_with(1, "compaction would delete", "alone, with --topic", UNCHANGED)
+    site.restore(copy, f"--as {name} --config cleanup.policy=compact").ends_with(0)
 
 
 def test_the_policy_changes_only_for_records_without_a_key(stage):

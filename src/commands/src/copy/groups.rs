@@ -45,13 +45,12 @@ pub(super) async fn read(
     // Whether each is a share group.
     let mut wanted = BTreeMap::new();
     if !is_masked || !patterns.iter().all(GroupPattern::is_name) {
-        match list(client).await {
-            Ok(listed) => {
-                wanted.extend(listed.into_iter().map(|it| (it.id.clone(), it.is_share_group())));
-                found.has_all = !is_masked && sees_all(client).await;
-            }
+        let mut listed = Vec::new();
+        match list(client, &mut listed).await {
+            Ok(()) => found.has_all = !is_masked && sees_all(client).await,
             Err(cause) => omissions.push(Omission::UnlistedGroups { why: with_causes(&cause) }),
         }
+        wanted.extend(listed.into_iter().map(|it| (it.id.clone(), it.is_share_group())));
     }
     // The list hides a group that the user may not describe, but a request for it tells.
     for pattern in patterns.iter().filter(|it| it.is_name()) {
@@ -105,7 +104,8 @@ pub(super) async fn read(
 
 /// Each broker lists only the groups that it coordinates at that moment. So the list is complete only if every
 /// partition of the offsets topic has had one leader throughout. Without the permission to see that, it is assumed.
-async fn list(client: &Client) -> ottla_client::Result<Vec<GroupListing>> {
+/// After a failure, `listed` has the groups that were found.
+async fn list(client: &Client, listed: &mut Vec<GroupListing>) -> ottla_client::Result<()> {
     let coordinators = async || {
         let mut described = client.describe_topics(&[CONSUMER_OFFSETS_TOPIC.to_owned()]).await?;
         let partitions = described.pop_first().and_then(|(_, it)| it.ok()).map(|it| it.partitions);
@@ -114,9 +114,9 @@ async fn list(client: &Client) -> ottla_client::Result<Vec<GroupListing>> {
     let (mut backoff, deadline) = (Backoff::new(client.config()), client.deadline());
     loop {
         let before = coordinators().await?;
-        let cause = match client.list_groups(&[], &[]).await {
-            Ok(listed) if !before.contains(&None) && before == coordinators().await? => return Ok(listed),
-            Ok(_) => Error::of(codes::COORDINATOR_NOT_AVAILABLE),
+        let cause = match client.list_groups(&[], &[]).await.map(|groups| *listed = groups) {
+            Ok(()) if !before.contains(&None) && before == coordinators().await? => return Ok(()),
+            Ok(()) => Error::of(codes::COORDINATOR_NOT_AVAILABLE),
             Err(cause) => cause,
         };
         if !cause.is_retriable() || !backoff.wait(deadline).await {

@@ -134,6 +134,10 @@ pub(super) enum Omission {
         records: usize,
         ids: BTreeSet<SchemaId>,
     },
+    DeniedIds {
+        topic: String,
+        ids: BTreeSet<SchemaId>,
+    },
     DeniedSubjects {
         subjects: Vec<String>,
     },
@@ -160,12 +164,15 @@ impl Omission {
             Self::UnknownPolicy { .. } => Missing::Keys,
             Self::OpenTransaction { .. } => Missing::OpenTransactions,
             Self::OldestDeleted { .. } => Missing::DeletedRecords,
-            Self::UnknownSchemas { topic, ids, .. } if ids.len() <= UNKNOWN_IDS_MAX => {
+            Self::UnknownSchemas { topic, ids, .. } | Self::DeniedIds { topic, ids }
+                if ids.len() <= UNKNOWN_IDS_MAX =>
+            {
                 return ids.iter().map(|id| of(topic, Some(id.to_string()))).collect();
             }
-            Self::UnknownSchemas { topic, .. } | Self::NoRegistry { topic } | Self::SkippedRegistry { topic } => {
-                of(topic, None)
-            }
+            Self::UnknownSchemas { topic, .. }
+            | Self::DeniedIds { topic, .. }
+            | Self::NoRegistry { topic }
+            | Self::SkippedRegistry { topic } => of(topic, None),
             Self::DeniedSubjects { .. } | Self::UnlistedSubjects => Missing::Schemas,
             Self::UnknownCompatibility { .. } => Missing::RegistrySettings,
             Self::DeniedGroups { .. } | Self::UnlistedGroups { .. } => Missing::Groups,
@@ -186,6 +193,7 @@ impl Omission {
             Self::DeniedSubjects { .. } | Self::UnlistedSubjects | Self::UnknownCompatibility { .. } => {
                 "Check the registry user's permissions"
             }
+            Self::DeniedIds { .. } => "Unless they are numbers, check the registry user's permissions",
             Self::UnlistedGroups { .. } => "Try again when all brokers are running",
         }
     }
@@ -234,6 +242,11 @@ impl fmt::Display for Omission {
                 "Topic {topic} seems to have schema ids in {}, but the registry does not return those ids, such as {}",
                 counted(*records, "record"),
                 Vec::from_iter(ids.iter().take(3).map(SchemaId::to_string)).join(", ")
+            ),
+            Self::DeniedIds { topic, .. } => write!(
+                f,
+                "Topic {topic} has keys or values of 8 bytes that begin like a schema id, and the registry denies access \
+                 to those ids"
             ),
             Self::DeniedSubjects { subjects } => write!(
                 f,

@@ -28,9 +28,14 @@ fn framing<'a>(side: Side, record: &RecordView<'a>) -> Option<Framing<'a>> {
     super::record::framing(side, side.of(record)?, record.headers())
 }
 
-/// Whether this is probably a real schema id. Registries count up from 1 or 100,000.
+/// Whether this is probably a real schema id.
 pub(crate) fn is_plausible(framing: &Framing<'_>) -> bool {
-    framing.prefix_bytes == 0 || matches!(framing.id, SchemaId::Number(1..1_000_000))
+    framing.prefix_bytes == 0 || is_usual(framing.id)
+}
+
+/// Registries count up from 1 or 100,000.
+fn is_usual(id: SchemaId) -> bool {
+    matches!(id, SchemaId::Number(1..1_000_000))
 }
 
 /// The ids that were looked up for one topic. `None` marks an id that the registry does not have.
@@ -52,6 +57,8 @@ pub(super) struct TopicSchemas {
 pub(super) struct Schemas {
     pub catalog: Catalog,
     listing: Listing,
+    /// The ids that may be the start of a number, and that the user may not read, by topic.
+    denied: BTreeMap<String, BTreeSet<SchemaId>>,
 }
 
 impl Schemas {
@@ -61,7 +68,7 @@ impl Schemas {
             let why = "the server returned no list. Check the URL in --schema-registry".to_owned();
             return Err(CopyError::Registry { what: "the subjects".to_owned(), why });
         }
-        Ok(Schemas { catalog, listing: Listing::NotRequested })
+        Ok(Schemas { catalog, listing: Listing::NotRequested, denied: BTreeMap::new() })
     }
 
     /// Adds the registry's settings and the subjects of these topics, or with `wants_all` every subject.
@@ -79,6 +86,9 @@ impl Schemas {
     pub(super) async fn finish(&mut self, mut omissions: Vec<Omission>, allowed: Allowed<'_>) -> Result<()> {
         self.catalog.add_contexts().await;
         omissions.extend(self.catalog.omissions());
+        omissions.extend(
+            std::mem::take(&mut self.denied).into_iter().map(|(topic, ids)| Omission::DeniedIds { topic, ids }),
+        );
         allowed.accept(&omissions)?;
         self.catalog.report_unused();
         // The schemas that fill gaps were not selected, so they come after the check.
@@ -119,7 +129,11 @@ impl Schemas {
                 continue;
             }
             let entry = self.look_up(id, &side.subject(topic)).await;
-            let entry = if is_needed { entry? } else { if_allowed(entry)?.flatten() };
+            let entry = if is_needed { Some(entry?) } else { if_allowed(entry)? };
+            if entry.is_none() && is_usual(id) {
+                self.denied.entry(topic.clone()).or_default().insert(id);
+            }
+            let entry = entry.flatten();
             if let Some(entry) = entry {
                 entries.push((index, (side, id), entry));
             } else {

@@ -12,8 +12,12 @@ pub(super) type Result<T> = std::result::Result<T, RestoreError>;
 const ELSEWHERE: &str = "Restore under another name with --as, or only other topics with --topic. To replace it, stop \
                          its producers and delete it";
 
-const OTHER_REGISTRY: &str = "Check --schema-registry, or use an empty registry. If no record has that schema, \
-                              add --no-schemas to import nothing";
+/// `--config` and `--delete-config` apply to all selected topics.
+const ALONE: &str = "Restore this topic first and alone, with --topic, and add";
+const WITHOUT_GROUP: &str = "To restore without it, remove it from seed.yaml, or add --no-groups to leave out all groups. \
+                             A later run cannot add them";
+const OTHER_REGISTRY: &str = "Check --schema-registry, or use an empty registry. With --topic, only the schemas of those \
+                              topics are imported, and with --no-schemas none";
 
 #[derive(Debug)]
 pub(super) enum RestoreError {
@@ -38,6 +42,7 @@ pub(super) enum RestoreError {
     DeniedGroup { group: String },
     GroupType { group: String, is_share: bool },
     NoShareGroups { group: String },
+    ShareGroup { group: String, cause: Error },
     Schema(SchemaError),
 }
 
@@ -58,6 +63,9 @@ pub(super) enum SettingError {
     Forgotten {
         topic: String,
         forgotten: Vec<&'static str>,
+    },
+    Compacted {
+        topic: String,
     },
     Expired {
         topic: String,
@@ -81,6 +89,7 @@ pub(super) enum SchemaError {
     OtherId { id: i32, subject: String },
     OtherVersion { subject: String, version: i32 },
     Refused { scope: String, why: String },
+    Settings { scope: String, why: String },
 }
 
 impl RestoreError {
@@ -194,23 +203,30 @@ impl fmt::Display for RestoreError {
             Self::LiveGroups { groups } => write!(
                 f,
                 "Group {} has active members, so its offsets cannot be set. Stop its consumers and run the command \
-                 again, or add --no-groups",
+                 again. {WITHOUT_GROUP}",
                 some_of(groups)
             ),
             Self::DeniedGroup { group } => write!(
                 f,
                 "The permission READ on group {group} is missing, so its offsets cannot be set. Grant it with \
-                 kafka-acls, or add --no-groups"
+                 kafka-acls. {WITHOUT_GROUP}"
             ),
             Self::GroupType { group, is_share } => write!(
                 f,
-                "Group {group} is a share group only in {}, so its offsets cannot be set. Delete it, or add --no-groups",
+                "Group {group} is a share group only in {}, so its offsets cannot be set. Delete it. \
+                 {WITHOUT_GROUP}",
                 if *is_share { "the copy" } else { "this cluster" }
             ),
             Self::NoShareGroups { group } => write!(
                 f,
                 "The copy has the share group {group}, but this cluster does not support share groups. Enable them \
                  with kafka-features, or add --allow missing-share-groups"
+            ),
+            Self::ShareGroup { group, cause } => write!(
+                f,
+                "Cannot set the offsets of share group {group}: {}. Check that the topic __share_group_state is \
+                 available, or add --allow missing-share-groups",
+                with_causes(cause)
             ),
             Self::Schema(error) => write!(f, "{error}"),
         }
@@ -225,7 +241,7 @@ impl fmt::Display for SettingError {
             }
             Self::Assumed { topic } => write!(
                 f,
-                "The copy is missing the settings of topic {topic}, so it is unknown whether it was compacted. Add \
+                "The copy is missing the settings of topic {topic}, so it is unknown whether it was compacted. {ALONE} \
                  --config cleanup.policy=compact or cleanup.policy=delete, and its other settings. To keep all its \
                  records forever, add --allow missing-settings"
             ),
@@ -233,8 +249,8 @@ impl fmt::Display for SettingError {
                 let list = |at: usize| Vec::from_iter(conflicts.iter().map(|it| format!("{}={}", it[0], it[at])));
                 write!(
                     f,
-                    "Topic {topic} exists with {}, but the copy has {}. Choose a value with --config, or keep the \
-                     topic's with --delete-config {}",
+                    "Topic {topic} exists with {}, but the copy has {}. {ALONE} --config to choose a value, or \
+                     --delete-config {} to keep the topic's",
                     list(1).join(" and "),
                     list(2).join(" and "),
                     conflicts[0][0]
@@ -243,9 +259,14 @@ impl fmt::Display for SettingError {
             Self::Forgotten { topic, forgotten } => write!(
                 f,
                 "Topic {topic} had its own {}, which an interrupted restore has replaced. That run has printed the \
-                 value. Restore this topic alone, with --config {}=VALUE",
+                 value. {ALONE} --config {}=VALUE",
                 forgotten.join(" and "),
                 forgotten.join("=VALUE --config ")
+            ),
+            Self::Compacted { topic } => write!(
+                f,
+                "Topic {topic} is compacted, but its source was not, so compaction would delete restored records. \
+                 {ALONE} --config cleanup.policy=delete to keep them, or cleanup.policy=compact to accept that"
             ),
             Self::Expired { topic, retention_ms, age_ms } => write!(
                 f,
@@ -300,9 +321,14 @@ impl fmt::Display for SchemaError {
                 "Version {version} of subject {subject} has another id in the registry than in the copy, so it cannot \
                  be imported. {OTHER_REGISTRY}"
             ),
+            Self::Settings { scope, why } => write!(
+                f,
+                "Cannot restore the settings of {scope}. {why}. Use a registry user who may read and change them, or \
+                 add --allow missing-registry-settings and set them yourself from `registry` in seed.yaml"
+            ),
             Self::Refused { scope, why } => write!(
                 f,
-                "Cannot import the schemas of {scope}. {why}. Use a registry user who may change modes and settings. \
+                "Cannot import the schemas of {scope}. {why}. Use a registry user who may change modes. \
                  Or have its operator send PUT /mode?force=true with {{\"mode\":\"IMPORT\"}}, run this command again, \
                  and set READWRITE afterwards. To import nothing, add --no-schemas"
             ),

@@ -112,6 +112,7 @@ fn failed(Group { name, is_share }: &Group, cause: Error) -> RestoreError {
         | codes::NON_EMPTY_GROUP => RestoreError::LiveGroups { groups: vec![name.clone()] },
         codes::UNSUPPORTED_VERSION if *is_share => RestoreError::NoShareGroups { group: name.clone() },
         codes::GROUP_AUTHORIZATION_FAILED => RestoreError::DeniedGroup { group: name.clone() },
+        _ if *is_share && cause.is_retriable() => RestoreError::ShareGroup { group: name.clone(), cause },
         _ => RestoreError::of_request(cause, "set the offsets of", "READ", format!("group {name} or its topics")),
     }
 }

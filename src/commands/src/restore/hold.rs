@@ -109,14 +109,18 @@ impl Hold {
             let origin = match settings.prepared.get(key).and(own.get(key)) {
                 None => Origin::Unset,
                 Some(value) if key != RETENTION_BYTES && config.get(key) == Some(value) => Origin::Unchanged,
-                Some(value) if settings.requested(key).is_some_and(|it| is_same(key, it, value)) => Origin::Requested,
+                // The next run may have other options, so it must not rely on this run's `--config`.
+                Some(value)
+                    if !settings.is_chosen(key)
+                        && settings.requested(key).is_some_and(|it| is_same(key, it, value)) =>
+                {
+                    Origin::Requested
+                }
                 Some(value) => {
                     replaced.push(format!("{key}={value}"));
                     Origin::Replaced
                 }
             };
-            // The next run may have other options, so it must not rely on this run's `--config`.
-            let origin = if origin == Origin::Requested && settings.is_chosen(key) { Origin::Replaced } else { origin };
             marker |= (origin as i64) << (2 * index);
         }
         config.insert(RETENTION_BYTES.to_owned(), marker.to_string());

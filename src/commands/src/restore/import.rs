@@ -26,13 +26,15 @@ pub(super) struct Import {
     missing: BTreeSet<usize>,
     /// The settings to write, by subject or context.
     configs: Vec<(String, Config)>,
-    modes: BTreeMap<String, Mode>,
+    subjects: BTreeMap<String, Subject>,
 }
 
-struct Mode {
-    own: Option<String>,
-    /// This is `None` if the registry does not tell.
-    in_force: Option<String>,
+/// A subject in the target's registry.
+struct Subject {
+    own_mode: Option<String>,
+    /// The mode in force, or `None` if the registry does not tell.
+    mode: Option<String>,
+    live_versions: BTreeSet<i64>,
 }
 
 impl Import {
@@ -42,16 +44,20 @@ impl Import {
         wanted: &BTreeSet<usize>,
         settings: &BTreeMap<String, Config>,
     ) -> Result<Import> {
-        let checks = stream::iter(wanted).map(async |&index| Ok(is_missing(registry, index).await?.then_some(index)));
-        let missing: Result<Vec<_>> = checks.buffered(CONCURRENT_REQUESTS).try_collect().await;
-        let missing = BTreeSet::from_iter(missing?.into_iter().flatten());
         let subjects = |indexes: &BTreeSet<usize>| {
             BTreeSet::from_iter(indexes.iter().map(|index| registry.schemas[*index].subject.as_str()))
         };
+        let found =
+            stream::iter(subjects(wanted)).map(async |it| subject(registry, it).await.map(|of| (it.to_owned(), of)));
+        let found: BTreeMap<_, _> = found.buffered(CONCURRENT_REQUESTS).try_collect().await?;
+        let checks = stream::iter(wanted).map(async |&index| {
+            let is_needed = is_missing(registry, index).await? || must_toggle(&registry.schemas[index], &found);
+            Ok::<_, RestoreError>(is_needed.then_some(index))
+        });
+        let missing: Vec<_> = checks.buffered(CONCURRENT_REQUESTS).try_collect().await?;
+        let missing = BTreeSet::from_iter(missing.into_iter().flatten());
         let changed = subjects(&missing);
-        let modes = stream::iter(subjects(wanted)).map(async |it| (it.to_owned(), mode(registry, it).await));
-        let modes: BTreeMap<_, _> = modes.buffered(CONCURRENT_REQUESTS).collect().await;
-        for (subject, Mode { own, in_force }) in &modes {
+        for (subject, Subject { own_mode: own, mode: in_force, .. }) in &found {
             let is_changed = changed.contains(subject.as_str());
             if let Some(mode) = in_force.as_ref().filter(|it| is_changed && ![IMPORT, READ_WRITE].contains(&&***it)) {
                 let why = format!("It is in {mode} mode");
@@ -63,7 +69,7 @@ impl Import {
                 ));
             }
         }
-        Ok(Import { configs: configs(registry, &changed, settings).await?, missing, modes })
+        Ok(Import { configs: configs(registry, &changed, settings).await?, missing, subjects: found })
     }
 
     pub(super) fn has(&self, index: usize) -> bool {
@@ -74,12 +80,14 @@ impl Import {
     pub(super) async fn run(&self, registry: &Registry<'_>, has_changed: &Cell<bool>) -> Result<usize> {
         let writer = Writer { registry, has_changed };
         for (scope, config) in &self.configs {
-            writer.send(scope, Method::PUT, &request(scope).0, &[], Some(json!(config))).await?;
+            let sent = writer.send(Method::PUT, &request(scope).0, &[], Some(json!(config))).await;
+            sent.map_err(|why| SchemaError::Settings { scope: name_of(scope), why })?;
         }
         let subject = |index: &usize| &registry.schemas[*index].subject;
         for indexes in Vec::from_iter(self.missing.iter().copied()).chunk_by(|a, b| subject(a) == subject(b)) {
             let subject = subject(&indexes[0]);
-            writer.import(subject, &self.modes[subject], indexes).await?;
+            let imported = writer.import(subject, &self.subjects[subject], indexes).await;
+            imported.map_err(|why| SchemaError::Refused { scope: name_of(subject), why })?;
         }
         Ok(self.missing.len())
     }
@@ -104,10 +112,27 @@ async fn is_missing(registry: &Registry<'_>, index: usize) -> Result<bool> {
     }
 }
 
-/// Reading a mode needs a permission of its own, and the import itself shows whether it is allowed.
-async fn mode(registry: &Registry<'_>, subject: &str) -> Mode {
-    let read = async |query| Some(registry.get(&["mode", subject], query).await.ok()?["mode"].as_str()?.to_owned());
-    Mode { own: read(&[]).await, in_force: read(&[("defaultToGlobal", "true")]).await }
+/// Whether to delete a version that the registry has, or to bring it back. That is done for a subject that was deleted
+/// as a whole, or whose import was interrupted. A subject in use keeps its versions as they are.
+fn must_toggle(Schema { subject, version, is_deleted, .. }: &Schema, found: &BTreeMap<String, Subject>) -> bool {
+    let Subject { mode, live_versions, .. } = &found[subject];
+    let differs = live_versions.contains(&i64::from(*version)) == *is_deleted;
+    let is_in_use = !live_versions.is_empty() && mode.as_deref() != Some(IMPORT);
+    if differs && is_in_use && !is_deleted {
+        note(&format!("Version {version} of subject {subject} is deleted in the registry, and stays so."));
+    }
+    differs && !is_in_use
+}
+
+async fn subject(registry: &Registry<'_>, name: &str) -> Result<Subject> {
+    // Reading a mode needs a permission of its own, and the import itself shows whether it is allowed.
+    let mode = async |query| Some(registry.get(&["mode", name], query).await.ok()?["mode"].as_str()?.to_owned());
+    let versions = registry.get(&["subjects", name, "versions"], &[]).await?;
+    Ok(Subject {
+        own_mode: mode(&[]).await,
+        mode: mode(&[("defaultToGlobal", "true")]).await,
+        live_versions: versions.as_array().into_iter().flatten().filter_map(Value::as_i64).collect(),
+    })
 }
 
 /// Returns the settings to write. `changed` has the subjects that get versions.
@@ -118,7 +143,8 @@ async fn configs(
 ) -> Result<Vec<(String, Config)>> {
     let read = async |scope: &str| {
         let (path, query) = request(scope);
-        registry.get(&path, query).await.map(config_of)
+        let failed = |why: RestoreError| SchemaError::Settings { scope: name_of(scope), why: why.to_string() };
+        registry.get(&path, query).await.map(config_of).map_err(failed)
     };
     let is_empty = |list: Value| list.as_array().is_none_or(Vec::is_empty);
     // The settings that a new subject would not inherit, by context.
@@ -144,14 +170,22 @@ async fn configs(
     let of_subjects = stream::iter(changed).map(async |&subject| {
         let mut config = pinned.get(in_context_of(subject, "").as_str()).cloned().unwrap_or_default();
         config.extend(settings.get(subject).cloned().unwrap_or_default());
-        let is_new = !config.is_empty()
-            && is_empty(registry.get(&["subjects", subject, "versions"], &[DELETED]).await?)
-            && read(subject).await?.is_none();
+        if config.is_empty() {
+            return Ok(None);
+        }
+        let found = read(subject).await?;
+        let is_new = found.is_none() && is_empty(registry.get(&["subjects", subject, "versions"], &[DELETED]).await?);
+        if !is_new && found.as_ref() != Some(&config) {
+            note(&format!("The settings of subject {subject} stay as they are. The source's were {}.", json!(config)));
+        }
         Ok::<_, RestoreError>(is_new.then(|| (subject.to_owned(), config)))
     });
     let of_subjects: Vec<_> = of_subjects.buffered(CONCURRENT_REQUESTS).try_collect().await?;
     Ok(configs.into_iter().chain(of_subjects.into_iter().flatten()).collect())
 }
+
+/// The error says why the registry has refused.
+type Written<T> = std::result::Result<T, String>;
 
 struct Writer<'a> {
     registry: &'a Registry<'a>,
@@ -160,26 +194,27 @@ struct Writer<'a> {
 
 impl Writer<'_> {
     /// A subject is in IMPORT mode only briefly, because clients cannot register schemas in it meanwhile.
-    async fn import(&self, subject: &str, mode: &Mode, indexes: &[usize]) -> Result<()> {
-        if mode.own.is_none() && mode.in_force.as_deref() == Some(IMPORT) {
+    async fn import(&self, subject: &str, found: &Subject, indexes: &[usize]) -> Written<()> {
+        if found.own_mode.is_none() && found.mode.as_deref() == Some(IMPORT) {
             return self.register(subject, indexes).await;
         }
         let path = ["mode", subject];
         // Without `force`, the registry would reject a subject that has versions, and erase its deleted ones.
-        let set = async |mode| {
-            self.send(subject, Method::PUT, &path, &[("force", "true")], Some(json!({ "mode": mode }))).await
-        };
-        set(IMPORT).await?;
+        let set = async |mode| self.send(Method::PUT, &path, &[("force", "true")], Some(json!({ "mode": mode }))).await;
+        if let Err(why) = set(IMPORT).await {
+            // The operator may have set the mode for a user who can neither read nor change it.
+            return self.register(subject, indexes).await.map_err(|second| format!("{why}, and {second}"));
+        }
         let registered = self.register(subject, indexes).await;
         // An interrupted run leaves IMPORT mode behind.
-        let reset = match mode.own.as_deref().filter(|it| *it != IMPORT) {
+        let reset = match found.own_mode.as_deref().filter(|it| *it != IMPORT) {
             Some(own) => set(own).await,
-            None => self.send(subject, Method::DELETE, &path, &[], None).await,
+            None => self.send(Method::DELETE, &path, &[], None).await,
         };
         registered.and(reset.map(drop))
     }
 
-    async fn register(&self, subject: &str, indexes: &[usize]) -> Result<()> {
+    async fn register(&self, subject: &str, indexes: &[usize]) -> Written<()> {
         for &index in indexes {
             let Schema { id, version, guid, is_deleted, .. } = &self.registry.schemas[index];
             let mut body = self.registry.body(index);
@@ -187,32 +222,20 @@ impl Writer<'_> {
             if let Some(guid) = guid {
                 body["guid"] = guid.to_string().into();
             }
-            let response =
-                self.send(subject, Method::POST, &["subjects", subject, "versions"], &[], Some(body)).await?;
+            let response = self.send(Method::POST, &["subjects", subject, "versions"], &[], Some(body)).await?;
             if response["id"] != *id {
-                let why = format!("It has given the id {} to schema {id}", response["id"]);
-                return Err(SchemaError::Refused { scope: name_of(subject), why }.into());
+                return Err(format!("The registry has given the id {} to schema {id}", response["id"]));
             }
             if *is_deleted {
-                let path = ["subjects", subject, "versions", &version.to_string()];
-                self.send(subject, Method::DELETE, &path, &[], None).await?;
+                self.send(Method::DELETE, &["subjects", subject, "versions", &version.to_string()], &[], None).await?;
             }
         }
         Ok(())
     }
 
-    async fn send(
-        &self,
-        scope: &str,
-        method: Method,
-        path: &[&str],
-        query: &[(&str, &str)],
-        body: Option<Value>,
-    ) -> Result<Value> {
+    async fn send(&self, method: Method, path: &[&str], query: &[(&str, &str)], body: Option<Value>) -> Written<Value> {
         let response = self.registry.client.call(method.clone(), path, query, body.as_ref()).await;
-        let why = |message| format!("{method} /{} fails: {message}", path.join("/"));
-        let response =
-            response.map_err(|it| SchemaError::Refused { scope: name_of(scope), why: why(it.thrown.message) })?;
+        let response = response.map_err(|it| format!("{method} /{} fails: {}", path.join("/"), it.thrown.message))?;
         self.has_changed.set(true);
         Ok(response)
     }

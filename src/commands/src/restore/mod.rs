@@ -195,6 +195,10 @@ async fn inspect(client: &Client, target: &mut Target, options: &Options) -> Res
     if is_assumed && !options.allow.contains(&Allow::MissingSettings) {
         return Err(SettingError::Assumed { topic: topic.name.clone() }.into());
     }
+    let was_uncompacted = !settings.was_compacted && !topic.source.is_assumed && !settings.is_chosen(POLICY);
+    if was_uncompacted && settings.has_policy("compact") && summary.records() > 0 {
+        return Err(SettingError::Compacted { topic: name.clone() }.into());
+    }
     match options.allow.contains(&Allow::Expiry) {
         true => Ok(()),
         false => settings.check_retention(name, summary, Utc::now().timestamp_millis()),
@@ -253,7 +257,8 @@ async fn explain(target: &Target, options: &Options) -> Result<()> {
     let replaced = Hold::of(&target.settings, &target.summary).replaced;
     if !replaced.is_empty() {
         note(&format!(
-            "Topic {} gets its own settings back at the end. If this run is interrupted, the next one needs --config {}.",
+            "Topic {} gets its own settings back at the end. If this run is interrupted, first restore that topic alone, \
+             with --topic, and add --config {}.",
             target.name,
             replaced.join(" --config ")
         ));

@@ -36,6 +36,7 @@ impl Options {
 pub enum Allow {
     Expiry,
     Masked,
+    MissingRegistrySettings,
     MissingSettings,
     MissingShareGroups,
     UncheckedSchemas,
@@ -48,10 +49,12 @@ impl FromStr for Allow {
         match text {
             "expiry" => Ok(Allow::Expiry),
             "masked" => Ok(Allow::Masked),
+            "missing-registry-settings" => Ok(Allow::MissingRegistrySettings),
             "missing-settings" => Ok(Allow::MissingSettings),
             "missing-share-groups" => Ok(Allow::MissingShareGroups),
             "unchecked-schemas" => Ok(Allow::UncheckedSchemas),
-            _ => Err("expected expiry, masked, missing-settings, missing-share-groups or unchecked-schemas"),
+            _ => Err("expected expiry, masked, missing-registry-settings, missing-settings, missing-share-groups or \
+                      unchecked-schemas"),
         }
     }
 }

@@ -107,6 +107,8 @@ impl<'a> Registry<'a> {
 }
 
 pub(super) fn has_same_text(schema: &Schema, found: &Value) -> bool {
+    // Registries spell a rule set differently, but without one a deserializer would not decrypt or migrate.
     found["schema"].as_str().is_some_and(|text| is_same_text(&schema.text, text))
+        && (schema.rule_set.is_none() || !found["ruleSet"].is_null())
         && found["schemaType"].as_str().unwrap_or("AVRO") == schema.schema_type
 }

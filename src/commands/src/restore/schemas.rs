@@ -43,9 +43,14 @@ pub(super) async fn plan<'a>(
         let meant = |&(side, id): &(Side, SchemaId)| Some((id, meant(&backup.schemas, by_id.get(&id)?, &name, side)?));
         used.extend(summary.schema_ids.iter().filter_map(meant));
     }
-    let wanted = wanted(backup, targets, &used);
+    let wanted = match options.topics.is_empty() {
+        true => (0..backup.schemas.len()).collect(),
+        false => of_topics(&backup.schemas, targets, &used),
+    };
+    let has_no_settings = options.allow.contains(&Allow::MissingRegistrySettings);
+    let settings = if has_no_settings { &BTreeMap::new() } else { &backup.registry };
     let Some(url) = &options.schema_registry else {
-        let contexts = backup.registry.iter().filter(|(scope, _)| is_context(scope));
+        let contexts = settings.iter().filter(|(scope, _)| is_context(scope));
         let has_settings = contexts.flat_map(|(_, it)| it).any(|(key, value)| key != LEVEL || value != DEFAULT_LEVEL);
         let is_unfinished = targets.iter().any(|it| it.state != State::Complete);
         let is_needed = must_check && options.imports_schemas && is_unfinished && (has_settings || !wanted.is_empty());
@@ -53,7 +58,7 @@ pub(super) async fn plan<'a>(
     };
     let registry = Registry::at(url, properties, &backup.schemas)?;
     let import = match options.imports_schemas {
-        true => Import::plan(&registry, &wanted, &backup.registry).await?,
+        true => Import::plan(&registry, &wanted, settings).await?,
         false => Import::default(),
     };
     let (later, present) = used.into_iter().partition(|(_, index)| import.has(*index));
@@ -85,12 +90,8 @@ async fn verify(registry: &Registry<'_>, used: &BTreeSet<(SchemaId, usize)>) -> 
     checks.buffered(CONCURRENT_REQUESTS).try_collect().await
 }
 
-/// Returns the indexes of all schemas for a whole copy. Otherwise, those of the topics' subjects and records.
-fn wanted(backup: &Backup, targets: &[Target], used: &BTreeSet<(SchemaId, usize)>) -> BTreeSet<usize> {
-    let all = &backup.schemas;
-    if targets.len() == backup.topics.len() {
-        return (0..all.len()).collect();
-    }
+/// Returns the indexes of the schemas in the topics' subjects and records, and of their references.
+fn of_topics(all: &[Schema], targets: &[Target], used: &BTreeSet<(SchemaId, usize)>) -> BTreeSet<usize> {
     let subjects =
         BTreeSet::from_iter(targets.iter().flat_map(|it| Side::BOTH.map(|side| side.subject(&it.topic.name))));
     let is_of_topic = |subject: &str| subjects.contains(&subject[in_context_of(subject, "").len()..]);
