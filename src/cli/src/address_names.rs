@@ -6,6 +6,10 @@
 //! Names are compared by their letters alone, so `bootstrap-servers`, `BOOTSTRAP_SERVERS` and `BootstrapServers[0]` are
 //! the same.
 
+use crate::environment::BOOTSTRAP_SERVERS_VARIABLE;
+
+/// A word with one of these endings is a name wherever it stands in a line, such as in code, XML or a JVM's options.
+const UNMISTAKABLE_ENDINGS: [&str; 3] = ["bootstrapservers", "bootstrapserver", "brokerlist"];
 /// A name with one of these parts or endings has a cluster's address, whatever its value looks like.
 const CERTAIN_PARTS: [&str; 3] = ["bootstrapserver", "bootstrapbroker", "bootstrapcontroller"];
 const CERTAIN_ENDINGS: [&str; 6] =
@@ -63,33 +67,65 @@ pub(crate) struct Mention {
     pub setting: String,
 }
 
-/// Returns the first setting with a cluster's address that is not among the `chosen` ones.
-pub(crate) fn find(text: &str, chosen: &str) -> Option<Mention> {
-    let text = text.replace("\r\n", "\n");
+/// Returns the first setting that has a cluster's addresses, but none of the `chosen` ones. `variable` is the value of
+/// `KAFKA_BOOTSTRAP_SERVERS`.
+pub(crate) fn find(text: &str, chosen: &str, variable: Option<&str>) -> Option<Mention> {
+    let text = with_variable(text, variable).replace("\r\n", "\n");
     let lines = text.split(['\n', '\r']).map(str::trim).zip(1..);
     let is_comment = |line: &str| line.starts_with(['#', '!', ';']) || line.starts_with("//");
     let lines = Vec::from_iter(lines.filter(|(line, _)| !line.is_empty() && !is_comment(line)));
     let chosen = Vec::from_iter(words(chosen).map(without_scheme));
     lines.iter().enumerate().find_map(|(at, &(line, number))| {
-        // A list or a continued line has its value on the following lines.
+        // The value can be on the following lines: as a list, a continued line, or an address alone.
         let following = lines[at + 1..].iter().map(|(next, _)| *next);
         let following = following.enumerate().take_while(|(count, next)| {
-            next.starts_with(['-', '"', '\'']) && !next.contains("\": ") || lines[at + count].0.ends_with('\\')
+            next.starts_with(['-', '"', '\'']) && !next.contains("\": ")
+                || lines[at + count].0.ends_with('\\')
+                || !next.trim_start_matches("value: ").contains(['=', ' ']) && words(next).any(|it| port(it).is_some())
         });
         let (name, _) = entries(line).into_iter().map(name_and_value).find(|(name, value)| {
             let mut values = Vec::from_iter(words(value));
             if values.is_empty() {
                 values.extend(following.clone().flat_map(|(_, next)| words(next.trim_start_matches('-'))));
             }
-            values.into_iter().any(|value| is_address(name, value) && !chosen.contains(&without_scheme(value)))
+            values.retain(|value| is_address(name, value));
+            !values.is_empty() && !values.into_iter().any(|value| chosen.contains(&without_scheme(value)))
         })?;
         Some(Mention { line: number, setting: name.escape_debug().collect() })
     })
 }
 
-/// Splits a line of JSON into its members. Any other line is one entry.
+/// Resolves `${KAFKA_BOOTSTRAP_SERVERS}` and `${KAFKA_BOOTSTRAP_SERVERS:DEFAULT}`, as Spring, Quarkus and shells do.
+fn with_variable(text: &str, variable: Option<&str>) -> String {
+    let start = format!("${{{BOOTSTRAP_SERVERS_VARIABLE}");
+    let resolved = |part: &str| {
+        let (inside, rest) = part.split_once('}').filter(|(it, _)| it.is_empty() || it.starts_with(':'))?;
+        Some([variable.or(inside.strip_prefix(":-")).or(inside.strip_prefix(':'))?, rest].concat())
+    };
+    let mut parts = text.split(&start);
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |text, part| text + &resolved(part).unwrap_or_else(|| format!("{start}{part}")))
+}
+
+/// Returns the parts of a line that begin with a name: the line or its members, and what follows an unmistakable name.
 fn entries(line: &str) -> Vec<&str> {
-    if line.starts_with('{') || line.contains("{\"") { line.split(['{', ',']).collect() } else { vec![line] }
+    let has_members = line.match_indices('{').any(|(at, _)| !line[..at].ends_with('$'));
+    let mut entries = if has_members { line.split(['{', ',']).collect() } else { vec![line] };
+    let mut rest = line;
+    for word in line.split_inclusive(|it: char| !it.is_alphanumeric() && !"._-".contains(it)) {
+        let name = letters(word);
+        entries.extend(UNMISTAKABLE_ENDINGS.iter().any(|ending| name.ends_with(ending)).then_some(rest));
+        rest = &rest[word.len()..];
+    }
+    entries
+}
+
+fn letters(name: &str) -> String {
+    String::from_iter(name.chars().filter(char::is_ascii_alphabetic)).to_ascii_lowercase()
+}
+
+fn port(address: &str) -> Option<u16> {
+    address.rsplit_once(':')?.1.parse().ok()
 }
 
 fn name_and_value(entry: &str) -> (&str, &str) {
@@ -110,7 +146,7 @@ fn without_scheme(address: &str) -> &str {
 }
 
 fn is_address(name: &str, value: &str) -> bool {
-    let name = String::from_iter(name.chars().filter(char::is_ascii_alphabetic)).to_ascii_lowercase();
+    let name = letters(name);
     let value = value.to_ascii_lowercase();
     let has_any = |parts: &[&str]| parts.iter().any(|part| name.contains(part));
     if value.parse::<i64>().is_ok() || ["true", "false", "null"].contains(&value.as_str()) || has_any(&MONITORING) {
@@ -128,9 +164,8 @@ fn is_address(name: &str, value: &str) -> bool {
     if has_any(&SUBJECTS) && singulars.any(|it| ADDRESS_ENDINGS.iter().any(|ending| it.ends_with(ending))) {
         return true;
     }
-    let port = value.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
     // Kafka's usual ports are also used with a digit in front.
-    port.is_some_and(|port| NESTED_NAMES.contains(&name.as_str()) || (9092..=9098).contains(&(port % 10_000)))
+    port(&value).is_some_and(|port| NESTED_NAMES.contains(&name.as_str()) || (9092..=9098).contains(&(port % 10_000)))
 }
 
 #[cfg(test)]
@@ -161,9 +196,17 @@ mod tests {
             ("kafka:\n  bootstrap:\n    servers: a:1", 3, "servers"),
             ("kafka_api:\n  brokers:\n    - a:1", 2, "brokers"),
             ("cluster=a:29092", 1, "cluster"),
-            ("KAFKA_BROKERS=chosen:9092,a:1", 1, "KAFKA_BROKERS"),
+            ("KAFKA_BROKERS=${OTHER_BROKERS:chosen:9092}", 1, "KAFKA_BROKERS"),
+            ("-X bootstrap.servers=a:1", 1, "bootstrap.servers"),
+            ("KAFKA_OPTS=-Dbootstrap.servers=a:1", 1, "Dbootstrap.servers"),
+            ("conf = {'bootstrap.servers': 'a:1'}", 1, "bootstrap.servers"),
+            ("<entry key=\"bootstrap.servers\">a:1</entry>", 1, "bootstrap.servers"),
+            ("kafka: {brokers: [a:1]}", 1, "brokers"),
+            ("kafka:\n  bootstrap-servers:\n    a:1", 2, "bootstrap-servers"),
+            ("brokers = [\n  a:1,\n]", 1, "brokers"),
+            ("- name: KAFKA_BOOTSTRAP_SERVERS\n  value: a:1", 1, "KAFKA_BOOTSTRAP_SERVERS"),
         ] {
-            assert_eq!(find(text, "chosen:9092"), Some(Mention { line, setting: setting.into() }), "{text}");
+            assert_eq!(find(text, "chosen:9092", None), Some(Mention { line, setting: setting.into() }), "{text}");
         }
     }
 
@@ -186,8 +229,23 @@ mod tests {
             "confluent.monitoring.interceptor.bootstrap.servers=a:9092",
             "export KAFKA_BROKERS=\"PLAINTEXT://chosen:9092\" # the test cluster",
             "brokers:\n  - chosen:9092",
+            "KAFKA_BROKERS=a:1,chosen:9092",
+            "bootstrap.servers=\nschema.registry.url=a:8081",
         ] {
-            assert_eq!(find(text, "chosen:9092,other:9092"), None, "{text}");
+            assert_eq!(find(text, "chosen:9092,other:9092", None), None, "{text}");
         }
+    }
+
+    #[test]
+    fn a_placeholder_for_the_variable_has_its_value_or_the_default() {
+        let is_found = |placeholder: &str, variable| {
+            find(&format!("kafka.brokers=${{{placeholder}}}\nacks=all"), "chosen:9092", variable).is_some()
+        };
+        assert!(!is_found("KAFKA_BOOTSTRAP_SERVERS", Some("chosen:9092")));
+        assert!(!is_found("KAFKA_BOOTSTRAP_SERVERS:a:1", Some("chosen:9092")));
+        assert!(!is_found("KAFKA_BOOTSTRAP_SERVERS:-chosen:9092", None));
+        assert!(is_found("KAFKA_BOOTSTRAP_SERVERS:a:1", None));
+        assert!(is_found("KAFKA_BOOTSTRAP_SERVERS", None));
+        assert!(is_found("KAFKA_BOOTSTRAP_SERVERS_PROD", Some("chosen:9092")));
     }
 }

@@ -43,13 +43,14 @@ impl Connection {
             std::process::exit(USAGE_ERROR.into());
         }
         // The command reports an unreadable file before it connects.
-        let given = properties::load_if(file).unwrap_or_default();
-        let in_file = ADDRESS_PROPERTIES.iter().filter_map(|name| given.get(*name)).find(|it| !it.trim().is_empty());
-        let (address, source) =
-            choose(in_file.map(String::as_str), environment::variable(BOOTSTRAP_SERVERS_VARIABLE).as_deref());
-        if let Some(path) = file.filter(|_| in_file.is_none())
+        let given = properties::load_if(file).ok();
+        let in_file =
+            ADDRESS_PROPERTIES.iter().filter_map(|name| given.as_ref()?.get(*name)).find(|it| !it.trim().is_empty());
+        let in_variable = environment::variable(BOOTSTRAP_SERVERS_VARIABLE);
+        let (address, source) = choose(in_file.map(String::as_str), in_variable.as_deref());
+        if let Some(path) = file.filter(|_| given.is_some() && in_file.is_none())
             && let Some(Mention { line, setting }) =
-                address_names::find(&properties::text_of(path).unwrap_or_default(), &address)
+                address_names::find(&properties::text_of(path).unwrap_or_default(), &address, in_variable.as_deref())
         {
             errln!(
                 "ottla {name}: {path} seems to name a cluster in {setting} (line {line}), which this command does not \

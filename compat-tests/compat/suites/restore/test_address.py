@@ -25,6 +25,7 @@ def test_a_file_for_another_program_does_not_fall_back_to_the_variable(stage: St
     spring = f"spring.kafka.bootstrap-servers={meant.bootstrap}\r\n"
     restore(spring, encoding="utf-16").ends_with(2, r"spring\.kafka\.bootstrap-servers \(line 1\)")
     restore(f'export KAFKA_BROKERS="{meant.bootstrap}"\n', encoding="utf-8-sig").ends_with(2, "KAFKA_BROKERS")
+    restore(f"bootstrap.servers={meant.bootstrap}\nssl.truststore.location=C:\\users\\ann\n").ends_with(1, "Malformed")
     assert "restored" not in meant.topics()
     restore(f"metadata.broker.list={meant.bootstrap}\n").ends_with(0)
     same(len(meant.records("restored")), 1)
