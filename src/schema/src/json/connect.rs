@@ -27,12 +27,11 @@ const SYMBOL_BYTES_MAX: usize = 255;
 /// The rewriter gets the list of symbols for each value, so a longer one could take quadratic time.
 const SYMBOLS_BYTES_MAX: usize = 1024;
 pub(super) const VARIABLE_SCALE_DECIMAL: &str = "io.debezium.data.VariableScaleDecimal";
-/// The parameters that define a type. Others can repeat a field's name, its comment or its default.
-const TYPE_PARAMETERS: [&str; 6] = [
+/// The parameters that give a type its size. Others can repeat a field's name, its comment or its default.
+const SIZE_PARAMETERS: [&str; 5] = [
     "scale",
     "length",
     "connect.decimal.precision",
-    "__debezium.source.column.type",
     "__debezium.source.column.length",
     "__debezium.source.column.scale",
 ];
@@ -40,8 +39,10 @@ const TYPE_PARAMETERS: [&str; 6] = [
 pub(super) enum Type {
     /// The rules for JSON without a schema apply.
     Plain,
-    /// A scalar that says how to read other values, such as a scale. It always stays.
+    /// A scalar that says how to read other values, such as a scale. It stays if [`is_structural`] holds.
     Structural,
+    /// The name of a database's type. It always stays.
+    Keyword,
     /// In a schema, the name of a field or a type, or the list of an enum's symbols.
     Name,
     /// A schema, or the list of a struct's fields.
@@ -176,7 +177,8 @@ impl Type {
             (Type::Schema, "default" | "doc") => &Type::Annotation,
             (Type::Schema, _) => &Type::Plain,
             (_, "allowed") => &Type::Name,
-            _ if TYPE_PARAMETERS.contains(&name) => &Type::Structural,
+            (_, "__debezium.source.column.type") => &Type::Keyword,
+            _ if SIZE_PARAMETERS.contains(&name) => &Type::Structural,
             _ => &Type::Annotation,
         }
     }
@@ -288,6 +290,13 @@ impl Type {
 pub(super) fn logical_name(name: &str) -> Option<&str> {
     let packages = ["org.apache.kafka.connect.data.", "io.debezium.time.", "io.debezium.data."];
     packages.iter().find_map(|package| name.strip_prefix(package))
+}
+
+/// Whether a scalar is a type, a flag or a size. A record's schema is not validated, so anything else may be data.
+pub(super) fn is_structural(value: &str) -> bool {
+    matches!(value, "true" | "false" | "struct" | "array" | "map" | "string" | "bytes" | "boolean" | "float" | "double")
+        || matches!(value, "int8" | "int16" | "int32" | "int64")
+        || value.parse::<i32>().is_ok()
 }
 
 fn text<'a>(object: &'a Json, name: &str) -> Option<&'a str> {

@@ -3,7 +3,7 @@
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
-use super::connect::{Type, VARIABLE_SCALE_DECIMAL, logical_name};
+use super::connect::{Type, VARIABLE_SCALE_DECIMAL, is_structural, logical_name};
 use crate::Invalid;
 use crate::json_text::{self, Dialect, Token};
 use crate::rewrite::{Rewriter, Unreadable};
@@ -184,7 +184,7 @@ impl<'a, R: Rewriter> Walker<'a, R> {
         };
         self.write_string(quoted.text, new);
         // The rewriter must not count a field as selected if it stays as it is.
-        if matches!(kind, Type::Structural | Type::Name | Type::Schema | Type::Parameters) {
+        if matches!(kind, Type::Structural | Type::Keyword | Type::Name | Type::Schema | Type::Parameters) {
             return self.value(kind);
         }
         let kind = match kind {
@@ -210,8 +210,9 @@ impl<'a, R: Rewriter> Walker<'a, R> {
             self.rewriter.converted(&scalar.unquoted());
         }
         match token {
-            _ if matches!(kind, Type::Structural) => {}
-            _ if matches!(kind, Type::Name) => {
+            _ if matches!(kind, Type::Structural) && is_structural(&scalar.unquoted()) => {}
+            _ if matches!(kind, Type::Keyword) => {}
+            _ if matches!(kind, Type::Name) && token.starts_with('"') => {
                 let new = self.renamed.remove(&start_of(token, self.text));
                 self.write_string(token, new.map(String::into_bytes));
             }

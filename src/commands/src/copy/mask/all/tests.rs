@@ -248,6 +248,14 @@ fn a_connect_schema_keeps_only_types_and_declared_names() {
 }
 
 #[test]
+fn data_in_place_of_a_type_or_size_of_a_connect_schema_is_masked() {
+    let text = r#"{"schema":{"type":"string","name":<4915112345678>,"version":"<Ann>","optional":"<Bert>",
+        "parameters":{"length":"<Cleo>","scale":"2"},"items":{"type":"<Dan>","optional":true,"version":1}},
+        "payload":"<a>"}"#;
+    check(&mut Topic::new(&[], &[]), text);
+}
+
+#[test]
 fn the_symbols_of_a_connect_enum_stay_only_if_an_option_declares_them() {
     let record = |allowed: &str, value: &str| {
         let schema = json!({"type": "string", "name": "io.debezium.data.Enum", "parameters": {"allowed": allowed}});
