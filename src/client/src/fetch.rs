@@ -124,7 +124,7 @@ impl Fetch {
             && found.values().all(|it| it.error_code == codes::NONE && batches(it).is_empty())
         {
             let message = "The broker withholds the records because of a quota. Raise consumer_byte_rate for this \
-                           client, so that ten seconds of it cover the largest batch";
+                           client, so that ten seconds of it cover the largest batch, or raise its request_percentage";
             return Err(Error::with(codes::THROTTLING_QUOTA_EXCEEDED, message));
         }
         Ok(found)
