@@ -115,7 +115,7 @@ impl Settings {
         escaped.or_else(|| layers::environment_setting(&plain))
     }
 
-    /// Whether `ignored` is no choice of the user's, or the user has replaced it.
+    /// Whether the user did not choose `ignored`, or has replaced it.
     fn overrules(&self, key: &str, ignored: &Setting, subject: Subject) -> bool {
         let is_in_file = matches!(ignored.origin, Origin::File { .. });
         let is_set = self.get(key).is_some_and(|own| own.origin != Origin::Sample && !own.value.trim().is_empty());

@@ -73,7 +73,7 @@ pub(super) async fn read(
     while let Some((offsets, (name, is_share, is_named))) = responses.next().await {
         let mut offsets = match offsets {
             Ok(offsets) => offsets,
-            // It was deleted after the listing.
+            // The group was deleted after the listing.
             Err(cause) if cause.code == codes::GROUP_ID_NOT_FOUND => continue,
             Err(cause) if cause.code == codes::GROUP_AUTHORIZATION_FAILED => {
                 denied.push(name);

@@ -3,8 +3,8 @@
 //! `plan`, `offsets`, `groups`, `estimate` and `last` decide what is copied. `reader` fetches from all brokers at once,
 //! with a `cursor` for each partition. `transfer` hands the records to `schemas` and `catalog`, which collect their
 //! schemas, and through `masking` to `writer`, which puts each as a `line` into the `directory`. `seed` describes the
-//! result. Afterwards, `leaks` searches the files. One task owns
-//! all state, a second thread receives the responses, and the `pool` masks and searches.
+//! result, with the `registry_settings`. Afterwards, `leaks` searches the files. One task owns all state, a second thread
+//! receives the responses, and the `pool` masks and searches.
 //!
 //! Invariants
 //! - The source is only read: no group is joined, no offset is committed, and no topic is created.

@@ -19,7 +19,7 @@ const WINDOW_MIN: i64 = 4;
 const WINDOW_GROWTH: i64 = 8;
 
 /// Returns the offset after each slice's last record before `time`, but at least that of its first other record.
-/// It is `None` if the slice has no other record.
+/// The result is `None` for a slice that has no other record.
 ///
 /// Timestamps need not ascend, and no index finds the last record before a time. So the rest of the slice is read.
 pub(crate) async fn ends_before(

@@ -47,9 +47,9 @@ enum Origin {
     Unset,
     /// The hold has left the value as it was.
     Unchanged,
-    /// It equals the value that the command and the copy give.
+    /// The value equals the one that the command and the copy give.
     Requested,
-    /// Only the user knows it.
+    /// Only the user knows the value.
     Replaced,
 }
 

@@ -34,6 +34,8 @@ const DEBUGGING_REPLICA: i32 = -2;
 const TRUSTED_MS: u64 = 1000;
 /// A request quota can delay every request, but by default for at most a second. A longer wait is for written bytes.
 const LONG_THROTTLE: Duration = Duration::from_secs(2);
+/// With a longer quota window, every check itself causes such a wait, so the checks before a batch must end.
+const CONFIRMATIONS_MAX: usize = 8;
 /// Version 3 added producer ids, and version 13 replaced topic names with ids.
 const PRODUCE_VERSIONS: RangeInclusive<i16> = 3..=12;
 /// A leader returns these if the batch is not the next one.
@@ -107,7 +109,7 @@ impl<'a> Log<'a> {
 
     /// Fails as a leader that knows the producer would, unless the batch is the next one.
     async fn confirm_end(&self, batch: &Batch, mut confirmed_ms: Option<i64>) -> ottla_client::Result<()> {
-        for round in 0.. {
+        for round in 0..CONFIRMATIONS_MAX {
             // Any wait for a quota must come before the check, and not between it and the batch.
             let waited = self.client.wait_for_quota(self.leader(batch.partition).await?).await;
             let now_ms = Utc::now().timestamp_millis();
