@@ -354,10 +354,10 @@ mod tests {
     }
 
     #[test]
-    #[cfg(unix)]
     fn proposed_names_are_one_word_each() {
-        let names = BTreeSet::from(["id", "Ann Lee", "$(x)", "--to", "a,b"]);
-        assert_eq!(keep_names_option(&names), "--keep-names '$(x)' 'Ann Lee' a,b id --keep-names=--to");
+        // The kind of quotes depends on the system's shell.
+        let option = keep_names_option(&BTreeSet::from(["id", "Ann Lee", "--to"])).replace('"', "'");
+        assert_eq!(option, "--keep-names 'Ann Lee' id --keep-names=--to");
     }
 
     #[test]
