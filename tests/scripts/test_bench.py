@@ -19,7 +19,7 @@ if sys.platform != "linux":
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "compat-tests"))
 from compat import bench_pages, bench_start
-from compat.benchmarks import brokers, disk, flags, light_stream, quiet, rules, table
+from compat.benchmarks import brokers, disk, flags, light_stream, quiet, report, rules, table
 from compat.benchmarks import results as bench_results
 from compat.benchmarks import rounds as bench_rounds
 from compat.benchmarks.results import FLOOR, KAFKA, OTHER_BUILD, OTTLA, Result
@@ -186,7 +186,7 @@ class Pages(unittest.TestCase):
         for text in ("in 3 ms.** Kafka takes 9.0 s", "in 7 MiB", "Needs 30 % of", "Writes 3 MB/s", "of 41 MB"):
             self.assertIn(text, readme)
         self.assertIn("| until ready, ms | 3.00 (2.00–4.00) | 9000 | 0.00033 |", page)
-        self.assertEqual(page.count("| 3.00 (2.00–5.00) | 10.0 (9.00–12.0) | 0.30 |  |"), 15)
+        self.assertEqual(page.count("| 3.00 (2.00–5.00) | 10.0 (9.00–12.0) | 0.30 |\n"), 15)
         self.assertIn("Ottla negotiated cipher 3.\nKafka negotiated cipher 10.", details)
         self.assertEqual(generated.sub("", page), prose)
         self.assertEqual(self.publish(results(2)), first)
@@ -205,17 +205,48 @@ class Pages(unittest.TestCase):
 
     def test_a_difference_within_noise_is_about_the_same(self) -> None:
         readme, page, _ = self.publish(results(3) | {"read": results(9.5)["read"]})
-        self.assertIn("30 % for bulk writes, about the same for bulk reads", readme)
+        self.assertIn("- **Needs about the same CPU time as Kafka** for reads at full speed.\n", readme)
         self.assertIn("| 9.50 (8.50–11.5) | 10.0 (9.00–12.0) | about the same |", page)
         self.assertIn(">about the same</text>", bench_pages.CHART.read_text())
-        self.assertIn("**Needs about the same CPU time as a warm Kafka** for light", self.publish(results(9.5))[0])
+
+    def test_each_highlight_makes_one_comparison_even_if_kafka_wins_it(self) -> None:
+        # Kafka's median is 10 in every case.
+        readme, _, _ = self.publish(results(3) | {"5": results(2)["5"], "read": results(15)["read"]})
+        self.assertEqual(
+            re.findall(r"(?m)^- \*\*Needs .*", readme),
+            [
+                "- **Needs 20 to 30 % of Kafka's CPU time** for up to 2,000 records a second on one node.",
+                "- **Needs 30 % of Kafka's CPU time** for 2,000 records a second, replicated on three nodes.",
+                "- **Needs 30 % of Kafka's CPU time** for writes at full speed.",
+                "- **Needs 150 % of Kafka's CPU time** for reads at full speed.",
+            ],
+        )
+
+    def test_a_highlight_names_the_highest_rate_of_its_cases(self) -> None:
+        titles = {case.key: case.title for case in table.cases(OPTIONS)}
+        for load, keys in report.CPU_HIGHLIGHTS.items():
+            if rates := [rate for key in keys for rate in re.findall(r"(\d[\d,]*)/s", titles[key])]:
+                highest = max(int(rate.replace(",", "")) for rate in rates)
+                self.assertIn(f" {highest:,} records a second", load)
+
+    def test_marks_are_mentioned_only_if_a_row_has_one(self) -> None:
+        for warming, is_marked in [([], False), (series(CPU, [1]), True)]:
+            _, page, details = self.publish(results(3) | {"5": replace(results(3)["5"], warming=warming)})
+            self.assertEqual("| mark |" in page, is_marked)
+            self.assertEqual("| mark |" in details, is_marked)
+            self.assertEqual(report.MARKS_EXPLAINED in page, is_marked)
+
+    def test_steal_time_is_mentioned_unless_it_rounds_to_zero(self) -> None:
+        for stolen_percent, expected in [(0, []), (0.4, []), (0.6, ["1"]), (12, ["12"])]:
+            _, page, _ = self.publish(results(3) | {"5": replace(results(3)["5"], stolen_percent=stolen_percent)})
+            self.assertEqual(re.findall(r"lost up to (\S+) % of its CPU time", page), expected)
 
     def test_a_read_is_judged_against_the_floor(self) -> None:
         for floor, are_both_at_it, goal in [(12, True, "1.08   met"), (10, False, "1.30   MISSED")]:
             read = results(13)["read"]
             read.rounds[FLOOR] = series(CPU, [floor])
             readme, page, _ = self.publish(results(3) | {"read": read})
-            self.assertEqual("for bulk reads (both at the kernel's floor)" in readme, are_both_at_it)
+            self.assertNotIn("floor", readme)
             self.assertEqual(page.count("both at the kernel's floor |"), are_both_at_it)
             self.assertIn("| CPU of the machine, s/GB | 13.0 ", page)
             (line,) = table.goals(table.cases(OPTIONS), [read])

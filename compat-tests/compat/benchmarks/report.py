@@ -22,20 +22,25 @@ HEADLINE = {
     "commits": [CPU],
     "write-disk": [RATE],
 }
+# Each is one line of README: the load in a newcomer's words, and the cases that measure it.
 CPU_HIGHLIGHTS = {
-    "for light streams through one node": ["1", "3", "5"],
-    "for a replicated stream": ["cluster"],
-    "for bulk writes": ["write"],
-    "for bulk reads": ["read"],
+    "for up to 2,000 records a second on one node": ["1", "3", "5"],
+    "for 2,000 records a second, replicated on three nodes": ["cluster"],
+    "for writes at full speed": ["write"],
+    "for reads at full speed": ["read"],
 }
 AT_THE_FLOOR = "both at the kernel's floor"
+MARKS_EXPLAINED = "A row with a [mark](../dev/benchmarks.md#marks) does not compare like with like."
 
 
 def publish(results: list[Result]) -> None:
     headline = [result for result in results if result.key in HEADLINE]
     if not headline:
         raise SystemExit("No page was written, because none of the cases of a plain run has been measured.")
-    opening = bench_pages.table(header(results[0]), [row for it in headline for row in rows(it, HEADLINE[it.key])])
+    shown = [row for result in headline for row in rows(result, HEADLINE[result.key])]
+    opening = table_of_rows(header(results[0]), shown)
+    if has_marks(shown):
+        opening += f"\n{MARKS_EXPLAINED}\n"
     if missing := [f"`{key}`" for key in HEADLINE if all(result.key != key for result in headline)]:
         opening += f"\nThese cases were not measured: {', '.join(missing)}.\n"
     bars = {result.title.replace("`", ""): result for result in sound(headline, CPU)}
@@ -69,7 +74,18 @@ def comparison(result: Result, figure: str, other: str) -> str:
 
 
 def table(results: list[Result]) -> str:
-    return bench_pages.table(header(results[0]), [row for each in results for row in rows(each, list(each.units))])
+    return table_of_rows(header(results[0]), [row for each in results for row in rows(each, list(each.units))])
+
+
+def table_of_rows(names: bench_pages.Row, body: list[bench_pages.Row]) -> str:
+    """The last column has the marks. It is left out if it would be empty."""
+    if has_marks(body):
+        return bench_pages.table(names, body)
+    return bench_pages.table(names[:-1], [row[:-1] for row in body])
+
+
+def has_marks(body: list[bench_pages.Row]) -> bool:
+    return any(row[-1] for row in body)
 
 
 def details(results: list[Result]) -> str:
@@ -107,7 +123,8 @@ def circumstances(results: list[Result]) -> str:
     for result in results:
         runs.setdefault(result.circumstances, []).append(f"`{result.key}`")
     lines = [run + (f" Cases: {', '.join(keys)}." if len(runs) > 1 else "") for run, keys in runs.items()]
-    lines.append(f"The machine's host took up to {max(each.stolen_percent for each in results):.0f} % of its time.")
+    if stolen_percent := round(max(result.stolen_percent for result in results)):
+        lines.append(f"The virtual machine lost up to {stolen_percent} % of its CPU time to its host (steal time).")
     for result in results:
         for side, rounds in result.rounds.items():
             lines += [f"{side} negotiated {each.cipher}." for each in rounds if each.cipher]
@@ -115,25 +132,22 @@ def circumstances(results: list[Result]) -> str:
 
 
 def highlights(results: list[Result]) -> str:
-    shares, ties = [], []
-    for what, keys in CPU_HIGHLIGHTS.items():
-        found = [result for result in sound(results, CPU) if result.key in keys]
-        if found and all(result.are_all_at_floor() for result in found):
-            what += f" ({AT_THE_FLOOR})"
-        if not all(result.is_within_noise(CPU) for result in found):
-            percents = [round(result.ratio(CPU) * 100) for result in found]
-            shares.append((" to ".join(map(str, sorted({min(percents), max(percents)}))) + " %", what))
-        elif found:
-            ties.append((ABOUT_THE_SAME, what))
+    """Returns README's lines about CPU time and the disk. Each makes one comparison, even if Kafka wins it."""
     text = ""
-    if shares or ties:
-        (share, what), *others = shares + ties
-        claim = f"{share} of a warm Kafka's CPU time" if shares else f"{share} CPU time as a warm Kafka"
-        rest = "".join(f", {share} {what}" for share, what in others)
-        text += f"- **Needs {claim}** {what}{rest} ([measured](docs/start/performance.md)).\n"
+    for load, keys in CPU_HIGHLIGHTS.items():
+        if found := [result for result in sound(results, CPU) if result.key in keys]:
+            text += f"- **Needs {cpu_claim(found)}** {load}.\n"
     for result in sound(results, RATE):
         if result.key == "write-disk":
             ours, kafkas = (f"{result.median(side, RATE):,.0f} MB/s" for side in (OTTLA, KAFKA))
             kafkas = ABOUT_THE_SAME if result.is_within_noise(RATE) else kafkas
             text += f"- **Writes {ours}**, limited by the disk. Kafka writes {kafkas}.\n"
     return text
+
+
+def cpu_claim(results: list[Result]) -> str:
+    if all(result.is_within_noise(CPU) for result in results):
+        return f"{ABOUT_THE_SAME} CPU time as Kafka"
+    percents = [round(result.ratio(CPU) * 100) for result in results]
+    bounds = sorted({min(percents), max(percents)})
+    return f"{' to '.join(map(str, bounds))} % of Kafka's CPU time"
