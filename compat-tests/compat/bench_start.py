@@ -24,15 +24,15 @@ INTRODUCTION = """\
 
 Written by `scripts/bench --start`: the time from the start of a broker's process until a consumer in a new group has the first record.
 Each run has a new broker and one client, which begins when the broker says that it is ready. There is no container.
-[Performance](../start/performance.md) has the figures of Java and librdkafka with a usual node and with Kafka, and the size of the binary.
+[Performance](../start/performance.md) has the figures of Java and librdkafka with a persistent node and with Kafka, and the size of the binary.
 
 - Both brokers have the same `server.properties`, with `group.initial.rebalance.delay.ms=0` and 50 partitions of `__consumer_offsets`.
-- Ottla formats its directory within the time. *Ephemeral* is `--ephemeral`, as the [packages](../test/frameworks.md) start it: it does not
-  wait for the disk.
+- Ottla's time includes formatting its directory. An *ephemeral* node has `--ephemeral`, as in the [test packages](../test/frameworks.md), and
+  does not wait for the disk.
 - Apache Kafka 4.4.0 is formatted before the clock starts. It has the heap and flags of its start script.
 - The console tools are `ottla kafka-topics --create`, `ottla kafka-console-producer` and `ottla kafka-console-consumer`. The starts of
   all three processes count.
-- Java and librdkafka create the topic, produce and consume with new clients, in a process that is already running and has done so before.
+- Java and librdkafka create the topic, produce and consume with new clients. Their process is already running, and is warmed up.
 """
 
 

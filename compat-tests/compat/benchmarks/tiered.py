@@ -40,16 +40,18 @@ PAGE = cache.ROOT / "docs" / "dev" / "benchmarks-tiered.md"
 INTRODUCTION = f"""\
 # Benchmarks of tiered storage
 
-Written by `scripts/bench --tiered`: one node each, with a directory as the store, whose files are in the page cache.
-Kafka 4.4.0 has the heap and flags of its start script. One JVM with Kafka's clients loads the brokers in turns, on the
-same machine. {WARM_ROUNDS} rounds that are not counted come first. CPU is the broker process's alone.
+`scripts/bench --tiered` writes this page. Each broker is one node whose store is a directory, and the store's files are
+in the page cache. Kafka 4.4.0 has the heap and flags of its start script. One JVM with Kafka's clients loads the
+brokers in turns, on the same machine. The first {WARM_ROUNDS} rounds are not counted.
+The CPU time is that of the broker's process alone.
 
-- Old data: a consumer with its defaults reads what is in the store alone, of {OLD_RECORDS:,} records of 1 KiB in
-  {OLD_PARTITIONS} partitions with segments of {OLD_SEGMENT_BYTES // MIB} MiB.
+- Old data: a consumer with default settings reads the records that are only in the store. The topic has
+  {OLD_RECORDS:,} records of 1 KiB in {OLD_PARTITIONS} partitions, with segments of
+  {OLD_SEGMENT_BYTES // MIB} MiB.
 - Uploading: a producer with `linger.ms=0` sends {RATE:,} records of 1 KiB a second for {STREAM_SECONDS} s, to one
   partition with segments of {STREAM_SEGMENT_BYTES // MIB} MiB. Brokers look for segments to copy every 200 ms.
 - Kafka runs with two plugins: Aiven's 1.0.0 (chunks of 4 MiB, a cache of 256 MiB in memory, 16 MiB read ahead), and
-  the LocalTieredStorage of its own tests. The tables have the one that read faster.
+  the LocalTieredStorage of its own tests. The tables compare Ottla with the plugin that read faster.
 """
 Table = dict[str, Figure]
 
