@@ -1,8 +1,8 @@
-"""docs/dev/tool-differences.md: which runs differ from Kafka's and why, which scripts are not run. Written from the data, and checked."""
+"""compat-tests/differential/README.md: which runs differ from Kafka's and why, which scripts are not run. Written from the data, and checked."""
 
 from . import cache, runs, tools
 
-PAGE = cache.ROOT / "docs" / "dev" / "tool-differences.md"
+PAGE = cache.ROOT / "compat-tests" / "differential" / "README.md"
 
 
 def text() -> str:
@@ -49,5 +49,5 @@ def write_document():
 
 
 def check_document(report):
-    report.check("docs/dev/tool-differences.md is what the data says", PAGE.exists() and PAGE.read_text() == text(),
+    report.check("compat-tests/differential/README.md is what the data says", PAGE.exists() and PAGE.read_text() == text(),
                  "`scripts/compat differential --document` writes it")
