@@ -30,7 +30,7 @@ def main():
     differential.add_argument("--only", action="append", help="a file of compat-tests/differential, without .runs")
     differential.add_argument("--live", action="store_true", help="compare with an Apache Kafka that runs beside")
     differential.add_argument("--record", action="store_true", help="record Apache Kafka's answers")
-    differential.add_argument("--document", action="store_true", help="write docs/dev/tool-differences.md")
+    differential.add_argument("--document", action="store_true", help="write compat-tests/differential/README.md")
     differential.add_argument("--verbose", action="store_true", help="print every outcome of the target")
     native = suites.add_parser("native", help="Ottla's console tools, compared with Kafka's ($OTTLA_NATIVE=full: all on Apache Kafka too)")
     native.add_argument("--target", choices=["ottla", "kafka"], help="on this broker alone")

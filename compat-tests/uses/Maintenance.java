@@ -32,7 +32,7 @@ final class Maintenance {
         topic.deleteBefore(1);
         Broker.restart();
         await("offsets", "1..1", topic::range);
-        // A declared difference (docs/migrate/differences.md): Ottla still recognises a retry of the deleted batch.
+        // A declared difference (docs/reference/differences.md): Ottla still recognises a retry of the deleted batch.
         expect("producers", Broker.IS_KAFKA ? "[]" : "[0]", topic.sequences());
         member.reconnect();
         await("the member goes on", Errors.NONE, member::heartbeat);

@@ -49,7 +49,7 @@ fn every_test_that_shows_a_promise_exists() {
 
 #[test]
 fn every_path_on_the_map_is_a_real_path() {
-    let page = page("dev/architecture.md");
+    let page = page("dev/architecture.md") + &page("dev/corruption.md");
     let is_path = |name: &&str| name.contains('/') && !name.contains([' ', '!']);
     let paths: Vec<&str> = quoted(&page).into_iter().filter(is_path).collect();
     assert!(paths.len() > 100, "{paths:?}");

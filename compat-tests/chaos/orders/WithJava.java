@@ -39,7 +39,7 @@ public final class WithJava {
             for (int first = 0; first < ORDERS; first += BATCH) {
                 producer.beginTransaction();
                 send(producer, "results", first);
-                // Without this, version 4.4 can send the commit before its records (docs/migrate/differences.md).
+                // Without this, version 4.4 can send the commit before its records (docs/reference/differences.md).
                 producer.flush();
                 producer.commitTransaction();
             }

@@ -25,7 +25,7 @@ def consume(handler: Handler) -> None:
         "orders", bootstrap_servers=BOOTSTRAP, group_id=handler.group, auto_offset_reset="earliest"
     )
     # The iterator has no timeout. A poll that times out during a join can lose the assignment
-    # (docs/migrate/differences.md).
+    # (docs/reference/differences.md).
     with suppress(KeyboardInterrupt):
         for record in consumer:
             handler.process(record.partition, record.offset, record.value)

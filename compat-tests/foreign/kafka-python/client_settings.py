@@ -1,4 +1,4 @@
-"""A plug-in for pytest: the setting that docs/migrate/differences.md recommends for this client's consumers.
+"""A plug-in for pytest: the setting that docs/reference/differences.md recommends for this client's consumers.
 
 One that subscribes while its first Metadata request is under way does not ask for its topics until the metadata are too old.
 """

@@ -3,7 +3,7 @@
 //! Pure, and immutable after startup. Anything that changes while the node runs (dynamic configuration, port 0) is
 //! resolved by its users from the values here.
 //!
-//! Three defaults differ from Kafka's (docs/migrate/differences.md): the listen queue, the timing of elections
+//! Three defaults differ from Kafka's (docs/reference/differences.md): the listen queue, the timing of elections
 //! ([`QuorumConfig`]'s `None`s) and the memory budget ([`SocketConfig::memory_budget_bytes`]).
 
 use super::layers::Settings;

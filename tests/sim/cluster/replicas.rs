@@ -219,7 +219,7 @@ impl World {
             known.high_watermark = 0;
         }
         // After a disk fault, a compacted log without a recovery point is opened as uncompacted, so that the lost end
-        // of a segment is detected. A real broker overlooks that loss (docs/run/guarantees.md).
+        // of a segment is detected. A real broker overlooks that loss (docs/dev/corruption.md).
         let is_replaced = !damage::files::paths(&disk, &name.0, ".swap").is_empty();
         let compact = config.compact && (known.recovery_point > 0 || is_replaced || !has_disk_fault);
         let mut place = Place {

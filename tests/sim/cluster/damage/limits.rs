@@ -1,4 +1,4 @@
-//! Recognises the combinations of failures that docs/run/guarantees.md excludes from the durability guarantee. Random
+//! Recognises the combinations of failures that docs/dev/corruption.md excludes from the durability guarantee. Random
 //! faults can produce them after any corruption. A run that then loses records is counted, and does not fail the test.
 
 use super::super::network::Key;

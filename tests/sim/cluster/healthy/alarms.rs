@@ -27,7 +27,7 @@ impl World {
         self.check_nothing_aside(id, key)
     }
 
-    /// Recognises the limit in docs/reference/files.md: a follower sets committed records aside that compaction has
+    /// Recognises the limit in docs/dev/corruption.md: a follower sets committed records aside that compaction has
     /// removed from its leader, because it cannot know that a later unclean election has lost nothing.
     pub(crate) fn excuses_truncation(&mut self, id: i32, leader: i32, key: Key, offset: i64) -> Run<bool> {
         let Some(replica) = self.machines[id as usize - 1].replica(key) else { return Ok(false) };

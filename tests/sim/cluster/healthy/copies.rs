@@ -11,7 +11,7 @@ use super::super::{LAG_MS, Load, Run, ensure};
 use crate::model::Batch;
 use std::collections::BTreeMap;
 
-/// How long after its last fetch a follower's deletions are retained (docs/reference/files.md).
+/// How long after its last fetch a follower's deletions are retained (docs/dev/corruption.md).
 pub(super) const HOLD_MS: u64 = 20 * LAG_MS;
 
 impl World {

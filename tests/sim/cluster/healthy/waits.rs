@@ -1,7 +1,7 @@
 //! Checks that a healthy partition does not stay leaderless for a stopped replica that cannot have more records.
 //!
 //! A stopped replica cannot have more if a running one was in the ISR after it had left for the last time. As
-//! docs/run/guarantees.md says, the running replica must have lived until its next checkpoint.
+//! docs/dev/corruption.md says, the running replica must have lived until its next checkpoint.
 
 use super::super::machine::Machine;
 use super::super::network::Key;

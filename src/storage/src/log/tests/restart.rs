@@ -384,7 +384,7 @@ fn harm_each_file(seed: u64, stop: Stop) -> usize {
                 fill(&disk);
             }
             let mut node = Node::start(disk, config(), known, node.time);
-            // This is the exception in docs/reference/files.md: only a scan of the segment would detect it.
+            // This is the exception in docs/dev/corruption.md: only a scan of the segment would detect it.
             let is_unnoticed = path.extension().is_some_and(|it| it == "txnindex")
                 && matches!(harm, Harm::Removed | Harm::WrongBit)
                 && !is_compared;
