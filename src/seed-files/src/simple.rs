@@ -44,6 +44,36 @@ impl<'a> Data<'a> {
     }
 }
 
+/// A record may have each field once. A key or a value in base64 counts as the same field as the plain one.
+#[derive(Clone, Copy)]
+enum Field {
+    Value,
+    Key,
+    Headers,
+    Partition,
+    Offset,
+    Timestamp,
+    TimestampType,
+    Topic,
+}
+
+/// A set with one bit for each [`Field`].
+#[derive(Default)]
+struct Fields(u8);
+
+impl Fields {
+    fn contains(&self, field: Field) -> bool {
+        self.0 & (1 << field as u8) != 0
+    }
+
+    /// Returns whether the field is new.
+    fn insert(&mut self, field: Field) -> bool {
+        let is_new = !self.contains(field);
+        self.0 |= 1 << field as u8;
+        is_new
+    }
+}
+
 /// Its methods return `None` for whatever is invalid or unusual. The buffers are reused between records.
 #[derive(Debug, Default)]
 pub struct Parser<'a> {
@@ -60,26 +90,36 @@ pub struct Parser<'a> {
 impl<'a> Parser<'a> {
     /// Returns the record with which `text` begins, and its length.
     pub fn record(&mut self, text: &'a str) -> Option<(Simple<'a>, usize)> {
-        const VALUE: u8 = 1;
-        (self.rest, self.uncopied) = (text.as_bytes(), None);
-        let (mut record, mut seen) = (Simple::default(), 0);
+        self.rest = text.as_bytes();
+        self.uncopied = None;
+        let mut record = Simple::default();
+        let mut seen = Fields::default();
         self.items(*b"{}", |this| {
-            let field = match &*this.name()? {
-                b"value" => this.data().map(|it| record.value = it).and(Some(VALUE)),
-                b"value_base64" => this.base64().map(|it| record.value = Some(Data::Bytes(it))).and(Some(VALUE)),
-                b"key" => this.data().map(|it| record.key = it).and(Some(2)),
-                b"key_base64" => this.base64().map(|it| record.key = Some(Data::Bytes(it))).and(Some(2)),
-                b"headers" => this.headers(&mut record.headers).and(Some(4)),
-                b"partition" => this.integer().map(|it| record.partition = Some(it)).and(Some(8)),
-                b"offset" => this.integer().map(|it| record.offset = Some(it)).and(Some(16)),
-                b"timestamp" => this.integer().map(|it| record.timestamp_ms = Some(it)).and(Some(32)),
-                b"timestamp_type" => this.timestamp_type().map(|it| record.is_log_append_time = Some(it)).and(Some(64)),
-                b"topic" => this.string().and(Some(128)),
-                _ => None,
-            }?;
-            (seen & field == 0).then(|| seen |= field)
+            let field = this.field(&mut record)?;
+            seen.insert(field).then_some(())
         })?;
-        (seen & VALUE != 0).then_some((record, text.len() - self.rest.len()))
+        seen.contains(Field::Value).then_some((record, text.len() - self.rest.len()))
+    }
+
+    /// Reads one name and its value into `record`.
+    #[inline]
+    fn field(&mut self, record: &mut Simple<'a>) -> Option<Field> {
+        match &*self.name()? {
+            b"value" => self.data().map(|data| record.value = data).and(Some(Field::Value)),
+            b"value_base64" => self.base64().map(|data| record.value = Some(data)).and(Some(Field::Value)),
+            b"key" => self.data().map(|data| record.key = data).and(Some(Field::Key)),
+            b"key_base64" => self.base64().map(|data| record.key = Some(data)).and(Some(Field::Key)),
+            b"headers" => self.headers(&mut record.headers).and(Some(Field::Headers)),
+            b"partition" => self.integer().map(|index| record.partition = Some(index)).and(Some(Field::Partition)),
+            b"offset" => self.integer().map(|offset| record.offset = Some(offset)).and(Some(Field::Offset)),
+            b"timestamp" => self.integer().map(|ms| record.timestamp_ms = Some(ms)).and(Some(Field::Timestamp)),
+            b"timestamp_type" => {
+                record.is_log_append_time = Some(self.timestamp_type()?);
+                Some(Field::TimestampType)
+            }
+            b"topic" => self.string().and(Some(Field::Topic)),
+            _ => None,
+        }
     }
 
     /// Returns whether it is `LogAppendTime`.
@@ -109,7 +149,7 @@ impl<'a> Parser<'a> {
         self.token(b',')?;
         let value = match &*self.name()? {
             b"value" => self.data()?.map(Data::into_bytes),
-            b"value_base64" => Some(self.base64()?.into()),
+            b"value_base64" => Some(self.base64()?.into_bytes()),
             _ => return None,
         };
         self.token(b'}').map(|()| (key, value))
@@ -249,8 +289,8 @@ impl<'a> Parser<'a> {
         Some(before(start, self.rest))
     }
 
-    fn base64(&mut self) -> Option<Vec<u8>> {
-        decode_base64(&self.string()?)
+    fn base64(&mut self) -> Option<Data<'a>> {
+        decode_base64(&self.string()?).map(Data::Bytes)
     }
 
     #[inline]

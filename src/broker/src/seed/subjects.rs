@@ -18,19 +18,11 @@ pub(super) async fn update(
     ids: &[i32],
     checksums: &[u32],
 ) -> Result<(), Failure> {
-    let mut subjects = BTreeMap::<&str, (&Schema, SubjectNote, Option<i32>)>::new();
-    for ((schema, id), checksum) in schemas.iter().zip(ids).zip(checksums) {
-        let (last, declared, latest_id) =
-            subjects.entry(&schema.subject).or_insert((schema, SubjectNote::default(), None));
-        *last = schema;
-        declared.compatibility = schema.compatibility.clone().or(declared.compatibility.take());
-        if schema.import.is_none_or(|import| !import.is_deleted) {
-            (declared.latest, *latest_id) = (Some(*checksum), Some(*id));
-        }
-    }
     let image = node.metadata.image_full();
     let mut changed = Vec::new();
-    for (subject, (schema, declared, latest_id)) in subjects {
+    for (subject, Declaration { last_schema: schema, note: declared, latest_id }) in
+        declarations(schemas, ids, checksums)
+    {
         let noted = SubjectNote::stored(&image, subject);
         if noted.as_ref() == Some(&declared) {
             continue;
@@ -45,6 +37,33 @@ pub(super) async fn update(
         changed.push(declared.to_note(subject));
     }
     notes::store(node, changed).await
+}
+
+/// What all the schemas of one subject declare together.
+struct Declaration<'a> {
+    /// An error message names its place in the seed.
+    last_schema: &'a Schema,
+    /// The compatibility level, and the checksum of the last version that is not deleted.
+    note: SubjectNote,
+    /// The schema id of that version.
+    latest_id: Option<i32>,
+}
+
+fn declarations<'a>(schemas: &'a [Schema], ids: &[i32], checksums: &[u32]) -> BTreeMap<&'a str, Declaration<'a>> {
+    let mut subjects = BTreeMap::new();
+    for ((schema, id), checksum) in schemas.iter().zip(ids).zip(checksums) {
+        let empty = Declaration { last_schema: schema, note: SubjectNote::default(), latest_id: None };
+        let declaration = subjects.entry(&*schema.subject).or_insert(empty);
+        declaration.last_schema = schema;
+        if schema.compatibility.is_some() {
+            declaration.note.compatibility.clone_from(&schema.compatibility);
+        }
+        if schema.import.is_none_or(|import| !import.is_deleted) {
+            declaration.note.latest = Some(*checksum);
+            declaration.latest_id = Some(*id);
+        }
+    }
+    subjects
 }
 
 async fn check_latest(node: &Arc<Node>, schema: &Schema, id: Option<i32>) -> Result<(), Failure> {

@@ -3,6 +3,18 @@
 //! A kept log's directory is named like any that is to be removed, so Kafka and earlier releases remove it. The name
 //! has the deleted topic's id. The checkpoints no longer list the log, so its offsets are in a file of its own.
 //!
+//! The states of a kept log:
+//!
+//! | state | entered by | on disk |
+//! |---|---|---|
+//! | kept | [`KeptLog::of_open`], [`KeptLog::of_closed`] | renamed, with its offsets in a [`Closed`]. Its records may be unsynced |
+//! | sealed | [`KeptLog::seal`], or the first open | closed cleanly, so that it needs no recovery ([`Closed::is_synced`]) |
+//! | adopted | [`KeptLog::adopt`] | the log of a partition of the restored topic, under the usual name |
+//! | given up | [`KeptLog::give_up`] | renamed as a log that is to be removed |
+//!
+//! The rename that keeps a log is durable after [`super::LogManager::settle_gone`], which syncs the log directory and
+//! drops the log from the checkpoints. A [`KnownLog`] is what those checkpoints say about a log that is not kept.
+//!
 //! `outlook` says what retention would do after a restore, `trim` removes what a restore has given up, `shortage` says
 //! how much the logs have to yield, and `tiered` rebuilds a log that has yielded from remote storage.
 //!

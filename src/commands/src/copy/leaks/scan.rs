@@ -49,10 +49,9 @@ pub(super) struct Clues {
 /// Searches complete lines of a records file, as a seed's loader reads them. `schemas` are those of its topic.
 pub(super) fn lines(originals: &Originals, schemas: &Resolved, text: &[u8]) -> io::Result<Clues> {
     let unexpected = || io::Error::other("a line differs from what was written");
-    let (clues, indexes, names, starts) = Default::default();
-    let part = Part::Value;
-    let mut scan = Scan { originals, clues, indexes, part, names, starts, embedded: 0, has_skipped: false };
-    let (mut rest, mut parser) = (str::from_utf8(text).map_err(|_| unexpected())?, Parser::default());
+    let mut scan = Scan::new(originals);
+    let mut parser = Parser::default();
+    let mut rest = str::from_utf8(text).map_err(|_| unexpected())?;
     while !rest.is_empty() {
         let (line, length) = parser.record(rest).ok_or_else(unexpected)?;
         scan.record(schemas, line);
@@ -66,23 +65,40 @@ struct Scan<'a> {
     clues: Clues,
     /// For the hash of each path with clues, the position of its field in `clues`.
     indexes: BTreeMap<u64, usize>,
+    /// The part of the record that is being walked.
     part: Part,
-    /// The names of the current path, and where each begins.
+    /// The names of the current path, without separators.
     names: String,
+    /// Where each name begins in `names`.
     starts: Vec<usize>,
+    /// The number of strings around the current value whose text is JSON.
     embedded: usize,
     /// Whether the schema has left bytes of the current key or value unexplained.
     has_skipped: bool,
 }
 
 impl Scan<'_> {
+    fn new(originals: &Originals) -> Scan<'_> {
+        Scan {
+            originals,
+            clues: Clues::default(),
+            indexes: BTreeMap::new(),
+            part: Part::Value,
+            names: String::new(),
+            starts: Vec::new(),
+            embedded: 0,
+            has_skipped: false,
+        }
+    }
+
     fn record(&mut self, schemas: &Resolved, line: Simple<'_>) {
         self.clues.records += 1;
         let headers = Vec::from_iter(line.headers.iter().map(|(name, value)| (name.as_bytes(), value.as_deref())));
         let payloads = [line.key.map(Data::into_bytes), line.value.map(Data::into_bytes)];
         for (side, part) in [(Side::Key, Part::Key), (Side::Value, Part::Value)] {
             let Some(bytes) = &payloads[side as usize] else { continue };
-            (self.part, self.has_skipped) = (part, false);
+            self.part = part;
+            self.has_skipped = false;
             let encoding = record::part(side, bytes, &headers, schemas).encoding;
             let is_decoded = encoding.is_some_and(|it| rewrite_encoded(bytes, it, self).is_ok());
             // A walk that fails does not leave its fields.
@@ -112,7 +128,8 @@ impl Scan<'_> {
 
     fn text(&mut self, text: &str) {
         if self.embedded <= EMBEDDED_MAX && text.trim_ascii_start().starts_with(['{', '[', '"']) {
-            let (depth, bytes) = (self.starts.len(), self.names.len());
+            let depth = self.starts.len();
+            let bytes = self.names.len();
             self.embedded += 1;
             let is_json = json::rewrite_connect(text.as_bytes(), self).is_ok();
             self.embedded -= 1;
@@ -127,7 +144,8 @@ impl Scan<'_> {
 
     /// Adds what `run` finds to the clues of the current field.
     fn search(&mut self, run: impl FnOnce(&mut Search<'_>)) {
-        let (originals, mut current) = (self.originals, None);
+        let originals = self.originals;
+        let mut current = None;
         let found = &mut |clue| {
             let field = *current.get_or_insert_with(|| self.field_index());
             self.clues.found.push((field, self.clues.records, clue));

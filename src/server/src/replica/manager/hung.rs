@@ -17,11 +17,12 @@ impl ReplicaManager {
         if !self.directories.any_hung() {
             return Cow::Borrowed(local);
         }
-        let responses =
-            |it: &LocalPartition| self.get(it.topic_id, it.index).is_none_or(|it| !self.directories.hangs_for(&it));
+        let is_responsive = |partition: &LocalPartition| {
+            self.get(partition.topic_id, partition.index).is_none_or(|replica| !self.directories.hangs_for(&replica))
+        };
         let mut local = local.clone();
-        local.leaders.retain(responses);
-        local.followers.retain(responses);
+        local.leaders.retain(is_responsive);
+        local.followers.retain(is_responsive);
         Cow::Owned(local)
     }
 

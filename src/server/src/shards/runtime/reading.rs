@@ -30,22 +30,23 @@ impl<K: Kind> Reader<'_, K> {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(unknown) => unknown.insert(self.shards.serving(Some(index)).await?),
         };
-        let response = self.shards.begin_to_read(handle, query, steps, read)?.response().await?;
+        let response = self.shards.start_read(handle, query, steps, read)?.response().await?;
         leadership.confirm().await.map(|()| response)
     }
 }
 
-enum Begun<R> {
+/// A read that has either run under the lock, or been queued for the blocking pool.
+enum StartedRead<R> {
     Done(R),
     Deferred(oneshot::Receiver<R>),
 }
 
-impl<R> Begun<R> {
+impl<R> StartedRead<R> {
     async fn response(self) -> Result<R, KafkaError> {
         match self {
-            Begun::Done(response) => Ok(response),
+            StartedRead::Done(response) => Ok(response),
             // The sender is dropped only with the shard.
-            Begun::Deferred(receiver) => receiver.await.map_err(|_| KafkaError::NotCoordinator),
+            StartedRead::Deferred(receiver) => receiver.await.map_err(|_| KafkaError::NotCoordinator),
         }
     }
 }
@@ -80,7 +81,7 @@ impl<K: Kind> Shards<K> {
             };
             let leadership = self.confirmed(&handle).await.map_err(|_| KafkaError::CoordinatorLoadInProgress)?;
             let query = query.clone();
-            match async { self.begin_to_read(&handle, query, counted, read)?.response().await }.await {
+            match async { self.start_read(&handle, query, counted, read)?.response().await }.await {
                 // The shard has moved meanwhile.
                 Err(KafkaError::NotCoordinator) => continue,
                 response => all.push(response?),
@@ -90,28 +91,29 @@ impl<K: Kind> Shards<K> {
         Ok(all)
     }
 
-    fn begin_to_read<Q: Send + 'static, R: Send + 'static>(
+    /// Runs the read at once if it is small, and no thread of the blocking pool has the shard. Otherwise queues it.
+    fn start_read<Q: Send + 'static, R: Send + 'static>(
         &self,
         handle: &Arc<ShardHandle<K::Machine>>,
         query: Q,
         steps: impl FnOnce(&K::Machine, &Q) -> usize,
         read: fn(&K::Machine, &Q) -> R,
-    ) -> Result<Begun<R>, KafkaError> {
-        let mut place = handle.lock_unless_full()?;
-        let here = place.state.as_mut().map(|state| {
+    ) -> Result<StartedRead<R>, KafkaError> {
+        let mut locked = handle.lock_unless_full()?;
+        let idle_machine = locked.state.as_mut().map(|state| {
             // A read must know a topic that the client has just undeleted.
             state.shard.state_mut().on_metadata(&self.host.metadata.latest());
             state.shard.state()
         });
-        match here.filter(|machine| steps(machine, &query) < STEPS_LARGE) {
+        match idle_machine.filter(|machine| steps(machine, &query) < STEPS_LARGE) {
             Some(_) if *handle.is_unloaded.lock() => Err(KafkaError::NotCoordinator),
-            Some(machine) => Ok(Begun::Done(read(machine, &query))),
+            Some(machine) => Ok(StartedRead::Done(read(machine, &query))),
             None => {
                 let (sender, receiver) = oneshot::channel();
                 // Sending fails only if the client has disconnected, which is harmless.
                 let job = Job::Read(Box::new(move |machine| _ = sender.send(read(machine, &query))));
-                self.defer(handle, &mut place, job);
-                Ok(Begun::Deferred(receiver))
+                self.defer(handle, &mut locked, job);
+                Ok(StartedRead::Deferred(receiver))
             }
         }
     }
