@@ -4,7 +4,8 @@
 //! directory that Kafka wrote.
 
 use ottla_base::ids::{Uuid, uuid_from_text, uuid_to_text};
-use std::fmt::Write;
+use serde::Deserialize;
+use serde_json::json;
 
 /// Name of the file in the metadata partition's directory.
 pub const FILE_NAME: &str = "quorum-state";
@@ -41,69 +42,57 @@ impl QuorumState {
     /// Returns one line of JSON as Kafka writes it. `data_version` is 1 if the voters are in the log (`kraft.version`
     /// 1).
     pub(crate) fn to_json(&self, data_version: i16) -> String {
-        let leader = self.leader_id;
-        let epoch = self.leader_epoch;
-        let voted = self.voted_id;
-        let mut out = String::new();
-        // Writing to a String cannot fail.
-        let _ = if data_version == 0 {
-            let voters: Vec<String> = self.current_voters.iter().map(|id| format!("{{\"voterId\":{id}}}")).collect();
-            write!(
-                out,
-                "{{\"clusterId\":\"\",\"leaderId\":{leader},\"leaderEpoch\":{epoch},\"votedId\":{voted},\
-                 \"appliedOffset\":0,\"currentVoters\":[{}],\"data_version\":0}}",
-                voters.join(",")
-            )
-        } else {
-            write!(
-                out,
-                "{{\"leaderId\":{leader},\"leaderEpoch\":{epoch},\"votedId\":{voted},\"votedDirectoryId\":\"{}\",\
-                 \"data_version\":1}}",
-                uuid_to_text(self.voted_directory_id)
-            )
+        let json = match data_version {
+            0 => json!({
+                "clusterId": "",
+                "leaderId": self.leader_id,
+                "leaderEpoch": self.leader_epoch,
+                "votedId": self.voted_id,
+                "appliedOffset": 0,
+                "currentVoters": Vec::from_iter(self.current_voters.iter().map(|id| json!({ "voterId": id }))),
+                "data_version": 0,
+            }),
+            _ => json!({
+                "leaderId": self.leader_id,
+                "leaderEpoch": self.leader_epoch,
+                "votedId": self.voted_id,
+                "votedDirectoryId": uuid_to_text(self.voted_directory_id),
+                "data_version": 1,
+            }),
         };
-        out
+        json.to_string()
     }
 
     /// Parses the file; `None` if it is malformed, in which case only the log is used.
     pub fn parse(text: &str) -> Option<QuorumState> {
-        let line = text.lines().next()?;
-        if !line.trim().starts_with('{') || !line.trim().ends_with('}') {
-            return None;
-        }
-        let version = number(line, "data_version")?;
-        if !(0..=1).contains(&version) {
-            return None;
-        }
-        let int = |key: &str| number(line, key).and_then(|n| i32::try_from(n).ok());
-        let current_voters =
-            line.split("\"voterId\"").skip(1).filter_map(leading_number).filter_map(|n| i32::try_from(n).ok());
-        Some(QuorumState {
-            leader_id: int("leaderId").unwrap_or(-1),
-            leader_epoch: int("leaderEpoch")?,
-            voted_id: int("votedId").unwrap_or(-1),
-            voted_directory_id: text_value(line, "votedDirectoryId").and_then(uuid_from_text).unwrap_or_default(),
-            current_voters: current_voters.collect(),
+        let stored: Stored = serde_json::from_str(text.lines().next()?).ok()?;
+        (0..=1).contains(&stored.data_version).then(|| QuorumState {
+            leader_id: stored.leader_id.unwrap_or(-1),
+            leader_epoch: stored.leader_epoch,
+            voted_id: stored.voted_id.unwrap_or(-1),
+            voted_directory_id: stored.voted_directory_id.as_deref().and_then(uuid_from_text).unwrap_or_default(),
+            current_voters: stored.current_voters.into_iter().flatten().map(|voter| voter.voter_id).collect(),
         })
     }
 }
 
-/// The number after `"key":`. Kafka's values hold no quotes, so keys cannot be mistaken.
-fn number(line: &str, key: &str) -> Option<i64> {
-    let (_, rest) = line.split_once(&format!("\"{key}\""))?;
-    leading_number(rest)
+/// The fields of both versions of Kafka's `QuorumStateData` that are read.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Stored {
+    leader_id: Option<i32>,
+    leader_epoch: i32,
+    voted_id: Option<i32>,
+    voted_directory_id: Option<String>,
+    current_voters: Option<Vec<StoredVoter>>,
+    #[serde(rename = "data_version")]
+    data_version: i16,
 }
 
-fn leading_number(rest: &str) -> Option<i64> {
-    let rest = rest.trim_start().strip_prefix(':')?.trim_start();
-    let end = rest.find(|c: char| !c.is_ascii_digit() && c != '-').unwrap_or(rest.len());
-    rest.get(..end)?.parse().ok()
-}
-
-fn text_value<'a>(line: &'a str, key: &str) -> Option<&'a str> {
-    let (_, rest) = line.split_once(&format!("\"{key}\""))?;
-    let rest = rest.trim_start().strip_prefix(':')?.trim_start().strip_prefix('"')?;
-    rest.split('"').next()
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct StoredVoter {
+    voter_id: i32,
 }
 
 #[cfg(test)]
