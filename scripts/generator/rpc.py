@@ -1,14 +1,13 @@
 """Writes src/protocol/src/generated: the table of all APIs with the shape of every message (for the audit), and typed
 codecs for the APIs of `TYPED`."""
 
+from pathlib import Path
+
 from . import golden, rust
 from .schema import MAX, camel, intersect, snake
 
 # APIs with codecs of our own, in all their versions. An API must be here if kafka-protocol is missing one of its versions.
-TYPED = ["ListOffsets", "OffsetCommit", "OffsetFetch", "WriteTxnMarkers", "DescribeLogDirs", "BrokerHeartbeat", "ShareFetch",
-         "ShareAcknowledge", "AddRaftVoter", "WriteShareGroupState", "ReadShareGroupStateSummary",
-         "DescribeShareGroupOffsets", "StreamsGroupHeartbeat", "StreamsGroupDescribe", "ApiVersions", "DeleteGroups",
-         "TxnOffsetCommit", "StreamsGroupTopologyDescriptionUpdate", "UnregisterController"]
+TYPED = []
 
 HEAD = """//! {title}
 //!
@@ -113,7 +112,6 @@ def crate_checks(pairs, version):
         for s in q.structs:
             sizes.append(f"            $f!({index}, {snake(q.name)}::{camel(s.name)});")
             index += 1
-    typed = [f"            $f!({name}Request, {name}Response);" for name in TYPED]
     newline = "\n"
     return (HEAD.format(title="What kafka-protocol has of the table, for tests that compare the two.", version=version)
             + "/// Calls `$f!(key, Type)` for each request of kafka-protocol.\nmacro_rules! crate_requests {\n"
@@ -121,15 +119,19 @@ def crate_checks(pairs, version):
             + "/// Calls `$f!(index of the shape, module::Type)` for each struct of these requests.\n"
             + "macro_rules! crate_structs {\n"
             + f"    ($f:ident) => {{\n        {{\n{newline.join(sizes)}\n        }}\n    }};\n}}\n\n"
-            + "/// Calls `$f!(Request, Response)` for each API whose codecs are generated.\nmacro_rules! typed_messages {\n"
-            + f"    ($f:ident) => {{\n        {{\n{newline.join(typed)}\n        }}\n    }};\n}}\n\n"
-            + "pub(crate) use {crate_requests, crate_structs, typed_messages};\n")
+            + "pub(crate) use {crate_requests, crate_structs};\n")
+
+
+def support():
+    """What the codecs of `TYPED` share, with their test."""
+    pairs = "".join(f"{name}Request => {name}Response, " for name in TYPED)
+    return Path(__file__).with_name("codec.rs").read_text() + f"\nrequests! {{ {pairs}}}\n"
 
 
 def codec(message, version):
     rust.name_structs([message])
     return (HEAD.format(title=f"{message.name}, versions {rust.span(stable(message))}.", version=version)
-            + "use crate::codec::*;\n\n" + rust.message_code(message, rust.RPC) + "\n")
+            + "use super::codec::*;\n\n" + rust.message_code(message, rust.RPC) + "\n")
 
 
 def files(jars, version):
@@ -143,17 +145,16 @@ def files(jars, version):
         for message in (clients[name + "Request"], clients[name + "Response"]):
             out[snake(message.name) + ".rs"] = codec(message, version)
             modules.append(message)
-    out["golden.txt"] = golden.lines(modules)
+    if TYPED:
+        out |= {"codec.rs": support(), "golden.txt": golden.lines(modules)}
     modules.sort(key=lambda m: m.name)
     ours = "".join(f"pub use super::{snake(m.name)}::{{self, {m.root.rust_name}}};\n" for m in modules)
     out["messages.rs"] = (HEAD.format(
-        title="Every request and response, in all its versions: ours where we have a codec, else kafka-protocol's.",
+        title="Every request and response, in all its versions: kafka-protocol's, unless that is missing a version of the API.",
         version=version) + "pub use kafka_protocol::messages::*;\n\n" + ours)
     out["mod.rs"] = (
-        "//! The table of APIs, and typed codecs for some of them.\n//!\n"
-        f"//! Written by `scripts/generate` from the message schemas of Apache Kafka {version}; do not edit.\n\n"
-        "#![allow(missing_docs, clippy::field_reassign_with_default, clippy::nonminimal_bool)]\n\n"
-        "#[cfg(test)]\npub(crate) mod crate_checks;\n"
-        + "".join(f"pub mod {snake(m.name)};\n" for m in modules) + "pub mod messages;\npub mod releases;\npub mod table;\n\n"
-        + "".join(f"pub use {snake(m.name)}::{m.root.rust_name};\n" for m in modules))
+        HEAD.format(title="The table of APIs, and codecs for those of which kafka-protocol is missing a version.", version=version)
+        + ("#![allow(missing_docs, clippy::field_reassign_with_default, clippy::nonminimal_bool)]\n\n#[macro_use]\nmod codec;\n" if TYPED else "")
+        + "#[cfg(test)]\npub(crate) mod crate_checks;\n"
+        + "".join(f"pub mod {snake(m.name)};\n" for m in modules) + "pub mod messages;\npub mod releases;\npub mod table;\n")
     return out

@@ -262,6 +262,9 @@ def struct_code(message, struct, types, docs):
     writer = "out" if "out" in _words(body_write) else "_out"
     mut = "let mut m = Self::default();\n" if read and "m" in _words(body_read) else ""
     out.append(f"impl {name} {{")
+    if types is RPC:
+        out += [f"pub fn with_{snake(f.name)}(mut self, value: {field_type(f, types)}) -> Self {{ self.{ident(f.name)} = value; self }}"
+                for f in fields]
     out.append(fn(f"pub(crate) fn read(VERSION: i16, {reader}: &mut {types.reader}) -> Result<Self, WireError>",
                   body_read, "Ok(m)" if mut else "Ok(Self::default())", mut))
     out.append(fn(f"pub(crate) fn write(&self, VERSION: i16, {writer}: &mut BytesMut) -> Result<(), WireError>",

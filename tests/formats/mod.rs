@@ -38,7 +38,7 @@ use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsRe
 use kafka_protocol::messages::*;
 use ottla_broker::boot::Options;
 use ottla_net::time::MovableClock;
-use ottla_protocol::generated::{OffsetCommitRequest, OffsetFetchRequest, offset_commit_request, offset_fetch_request};
+use ottla_protocol::messages::{OffsetCommitRequest, OffsetFetchRequest, offset_commit_request, offset_fetch_request};
 use ottla_record::batch::{BatchError, batches, for_each_record};
 use ottla_record::compression::{Compression, CompressionType};
 use serde_json::Value;
@@ -103,30 +103,23 @@ fn delete_records(client: &mut Client, topic: &str, before: i64) {
 }
 
 fn commit(client: &mut Client, group: &str, topic: &str, offset: i64) {
-    let partition = offset_commit_request::OffsetCommitRequestPartition {
-        committed_offset: offset,
-        committed_leader_epoch: -1,
-        committed_metadata: Some(s("kept")),
-        ..Default::default()
-    };
-    let request = OffsetCommitRequest {
-        group_id: s(group),
-        generation_id_or_member_epoch: -1,
-        retention_time_ms: -1,
-        topics: vec![offset_commit_request::OffsetCommitRequestTopic {
-            name: s(topic),
-            partitions: vec![partition],
-            ..Default::default()
-        }],
-        ..Default::default()
-    };
+    let partition = offset_commit_request::OffsetCommitRequestPartition::default()
+        .with_committed_offset(offset)
+        .with_committed_metadata(Some(s("kept")));
+    let request = OffsetCommitRequest::default().with_group_id(s(group).into()).with_topics(vec![
+        offset_commit_request::OffsetCommitRequestTopic::default()
+            .with_name(s(topic).into())
+            .with_partitions(vec![partition]),
+    ]);
     assert_eq!(client.call(&request, 8).topics[0].partitions[0].error_code, 0);
 }
 
 /// Returns the group's committed offset of partition 0, or `None` if OffsetFetch fails.
 fn committed(client: &mut Client, group: &str, topic: &str) -> Option<i64> {
-    let topic = offset_fetch_request::OffsetFetchRequestTopic { name: s(topic), partition_indexes: vec![0] };
-    let request = OffsetFetchRequest { group_id: s(group), topics: Some(vec![topic]), ..Default::default() };
+    let topic = offset_fetch_request::OffsetFetchRequestTopic::default()
+        .with_name(s(topic).into())
+        .with_partition_indexes(vec![0]);
+    let request = OffsetFetchRequest::default().with_group_id(s(group).into()).with_topics(Some(vec![topic]));
     let response = client.call(&request, 7);
     (response.error_code == 0).then(|| response.topics[0].partitions[0].committed_offset)
 }

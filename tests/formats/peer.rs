@@ -5,6 +5,7 @@
 
 use crate::harness::fixture::{Broker, find_coordinator};
 use bytes::{BufMut, Bytes, BytesMut};
+use kafka_protocol::protocol::{Encodable, Request as _};
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_base::ids::Uuid;
 use ottla_controller::raft::checkpoint::SnapshotId;
@@ -450,9 +451,7 @@ fn response_fields() -> OwnFields {
 /// The body of a BrokerHeartbeat's response with [`response_fields`] in Ottla's tag.
 fn tagged_response() -> Bytes {
     let body = bytes_of(|to| BrokerHeartbeatResponse::default().encode(to, 2).unwrap());
-    own_tag::with(BrokerHeartbeatRequest::API_KEY, 2, Side::Response, &body, &response_fields().encode())
-        .unwrap()
-        .freeze()
+    own_tag::with(BrokerHeartbeatRequest::KEY, 2, Side::Response, &body, &response_fields().encode()).unwrap().freeze()
 }
 
 /// The header of an ApiVersions request by which a node announces that the connection is a node's.
@@ -466,7 +465,7 @@ fn header_of_node() -> Bytes {
 /// The body of a BrokerHeartbeat with these fields in Ottla's tag.
 fn tagged_heartbeat(fields: &OwnFields) -> Bytes {
     let body = bytes_of(|to| BrokerHeartbeatRequest::default().encode(to, 2).unwrap());
-    own_tag::with(BrokerHeartbeatRequest::API_KEY, 2, Side::Request, &body, &fields.encode()).unwrap().freeze()
+    own_tag::with(BrokerHeartbeatRequest::KEY, 2, Side::Request, &body, &fields.encode()).unwrap().freeze()
 }
 
 fn schema_calls() -> [(String, (Sender, Call)); 2] {
@@ -568,10 +567,10 @@ fn every_message_of_the_release_is_read_as_what_it_was() {
         assert_eq!(bytes_of(|to| read.encode(to).unwrap()), bytes_of(|to| response.encode(to).unwrap()), "{name}");
     }
     for (name, fields) in own_fields() {
-        let tag = own_tag::find(BrokerHeartbeatRequest::API_KEY, 2, Side::Request, &recorded[name]).unwrap();
+        let tag = own_tag::find(BrokerHeartbeatRequest::KEY, 2, Side::Request, &recorded[name]).unwrap();
         assert_eq!(OwnFields::decode(tag), Ok(fields), "{name}");
     }
-    let tag = own_tag::find(BrokerHeartbeatRequest::API_KEY, 2, Side::Response, &recorded["tag/response"]).unwrap();
+    let tag = own_tag::find(BrokerHeartbeatRequest::KEY, 2, Side::Response, &recorded["tag/response"]).unwrap();
     assert_eq!(OwnFields::decode(tag), Ok(response_fields()));
     assert!(own_tag::is_in_header(&recorded["tag/header"]));
     for (name, call) in schema_calls() {

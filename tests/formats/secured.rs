@@ -109,22 +109,16 @@ fn fill_transactions(client: &mut Client) {
             epoch = end_transaction(client, producer, epoch, commits);
         }
     }
-    let partition =
-        txn_offset_commit_request::TxnOffsetCommitRequestPartition { committed_offset: 4, ..Default::default() };
-    let topic = txn_offset_commit_request::TxnOffsetCommitRequestTopic {
-        name: s("queue"),
-        partitions: vec![partition],
-        ..Default::default()
-    };
-    let request = TxnOffsetCommitRequest {
-        transactional_id: transactional_id().0,
-        group_id: s("pending"),
-        producer_id: producer.0,
-        producer_epoch: epoch,
-        generation_id_or_member_epoch: -1,
-        topics: vec![topic],
-        ..Default::default()
-    };
+    let partition = txn_offset_commit_request::TxnOffsetCommitRequestPartition::default().with_committed_offset(4);
+    let topic = txn_offset_commit_request::TxnOffsetCommitRequestTopic::default()
+        .with_name(s("queue").into())
+        .with_partitions(vec![partition]);
+    let request = TxnOffsetCommitRequest::default()
+        .with_transactional_id(transactional_id().0.into())
+        .with_group_id(s("pending").into())
+        .with_producer_id(producer.0.into())
+        .with_producer_epoch(epoch)
+        .with_topics(vec![topic]);
     assert_eq!(client.call(&request, 5).topics[0].partitions[0].error_code, 0);
 }
 
@@ -185,29 +179,28 @@ fn check_classic_and_consumer_groups(client: &mut Client) {
 }
 
 fn streams_heartbeat(member_epoch: i32) -> StreamsGroupHeartbeatRequest {
-    StreamsGroupHeartbeatRequest { group_id: s("streams"), member_id: s(MEMBER), member_epoch, ..Default::default() }
+    StreamsGroupHeartbeatRequest::default()
+        .with_group_id(s("streams").into())
+        .with_member_id(s(MEMBER))
+        .with_member_epoch(member_epoch)
 }
 
 fn fill_streams_group(client: &mut Client) {
-    let subtopology = streams_group_heartbeat_request::Subtopology {
-        subtopology_id: s("0"),
-        source_topics: vec![s("queue")],
-        ..Default::default()
-    };
-    let join = StreamsGroupHeartbeatRequest {
-        rebalance_timeout_ms: 36_000_000,
-        process_id: Some(s("process")),
-        topology: Some(streams_group_heartbeat_request::Topology { epoch: 0, subtopologies: vec![subtopology] }),
-        active_tasks: Some(Vec::new()),
-        standby_tasks: Some(Vec::new()),
-        warmup_tasks: Some(Vec::new()),
-        ..streams_heartbeat(0)
-    };
+    let subtopology = streams_group_heartbeat_request::Subtopology::default()
+        .with_subtopology_id(s("0"))
+        .with_source_topics(vec![s("queue").into()]);
+    let join = streams_heartbeat(0)
+        .with_rebalance_timeout_ms(36_000_000)
+        .with_process_id(Some(s("process")))
+        .with_topology(Some(streams_group_heartbeat_request::Topology::default().with_subtopologies(vec![subtopology])))
+        .with_active_tasks(Some(Vec::new()))
+        .with_standby_tasks(Some(Vec::new()))
+        .with_warmup_tasks(Some(Vec::new()));
     assert_eq!(client.call(&join, 0).error_code, 0);
 }
 
 fn check_streams_group(client: &mut Client) {
-    let describe = StreamsGroupDescribeRequest { group_ids: vec![s("streams")], ..Default::default() };
+    let describe = StreamsGroupDescribeRequest::default().with_group_ids(vec![s("streams").into()]);
     let streams = client.call(&describe, 0).groups.remove(0);
     let [member] = &streams.members[..] else { panic!("{streams:?}") };
     let task = &member.assignment.active_tasks[0];
@@ -224,18 +217,20 @@ fn share_heartbeat(epoch: i32) -> ShareGroupHeartbeatRequest {
 
 /// Sends ShareFetch, and returns the acquired offsets. Epoch 0 opens a session.
 fn acquire(client: &mut Client, topic_id: Uuid, share_session_epoch: i32) -> Vec<i64> {
-    let request = ShareFetchRequest {
-        share_session_epoch,
-        group_id: Some(s("share")),
-        member_id: Some(s(MEMBER)),
-        max_wait_ms: 60_000,
-        min_bytes: 1,
-        max_bytes: 1 << 20,
-        max_records: 10,
-        batch_size: 10,
-        topics: vec![share_fetch_request::FetchTopic { topic_id, partitions: vec![Default::default()] }],
-        ..Default::default()
-    };
+    let request = ShareFetchRequest::default()
+        .with_share_session_epoch(share_session_epoch)
+        .with_group_id(Some(s("share").into()))
+        .with_member_id(Some(s(MEMBER)))
+        .with_max_wait_ms(60_000)
+        .with_min_bytes(1)
+        .with_max_bytes(1 << 20)
+        .with_max_records(10)
+        .with_batch_size(10)
+        .with_topics(vec![
+            share_fetch_request::FetchTopic::default()
+                .with_topic_id(topic_id)
+                .with_partitions(vec![Default::default()]),
+        ]);
     let fetched = client.call(&request, 1).responses.remove(0).partitions.remove(0);
     assert_eq!(fetched.error_code, 0);
     fetched.acquired_records.iter().flat_map(|range| range.first_offset..=range.last_offset).collect()
@@ -263,21 +258,25 @@ pub(super) fn fill_share_group(client: &mut Client, topic_id: Uuid) {
     super::set_config(client, GROUP, "share", "share.auto.offset.reset", "earliest");
     assert_eq!(join_share_group(client), topic_id);
     assert_eq!(acquire(client, topic_id, 0), [0, 1, 2, 3, 4]);
-    let batch = |(first_offset, last_offset, kind)| share_acknowledge_request::AcknowledgementBatch {
-        first_offset,
-        last_offset,
-        acknowledge_types: vec![kind],
+    let batch = |(first_offset, last_offset, kind)| {
+        share_acknowledge_request::AcknowledgementBatch::default()
+            .with_first_offset(first_offset)
+            .with_last_offset(last_offset)
+            .with_acknowledge_types(vec![kind])
     };
     let acknowledgement_batches = [(0, 1, ACCEPT), (3, 3, REJECT)].map(batch).to_vec();
-    let partitions =
-        vec![share_acknowledge_request::AcknowledgePartition { partition_index: 0, acknowledgement_batches }];
-    let request = ShareAcknowledgeRequest {
-        group_id: Some(s("share")),
-        member_id: Some(s(MEMBER)),
-        share_session_epoch: 1,
-        is_renew_ack: false,
-        topics: vec![share_acknowledge_request::AcknowledgeTopic { topic_id, partitions }],
-    };
+    let partitions = vec![
+        share_acknowledge_request::AcknowledgePartition::default()
+            .with_partition_index(0)
+            .with_acknowledgement_batches(acknowledgement_batches),
+    ];
+    let request = ShareAcknowledgeRequest::default()
+        .with_group_id(Some(s("share").into()))
+        .with_member_id(Some(s(MEMBER)))
+        .with_share_session_epoch(1)
+        .with_topics(vec![
+            share_acknowledge_request::AcknowledgeTopic::default().with_topic_id(topic_id).with_partitions(partitions),
+        ]);
     assert_eq!(client.call(&request, 1).responses[0].partitions[0].error_code, 0);
 }
 

@@ -13,7 +13,7 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_base::ids::{Uuid, random_uuid, uuid_to_text};
 use ottla_base::rng::Rng;
 use ottla_broker::boot::{Options, RunningNode};
-use ottla_protocol::generated::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use ottla_record::batch::{BatchBuilder, BatchError, Record, for_each_record, stored_batches};
 use ottla_server::limits::waits::WAIT_MS_MIN_VARIABLE;
 use socket2::{Domain, Socket, Type};
@@ -421,17 +421,13 @@ pub(crate) fn read(client: &mut Client, topic: &str, offset: i64) -> Vec<(i64, S
 pub(crate) fn list_offsets_request(topic: &str, asked: &[(i32, i64)]) -> ListOffsetsRequest {
     let partitions = asked
         .iter()
-        .map(|(index, timestamp)| ListOffsetsPartition {
-            partition_index: *index,
-            current_leader_epoch: -1,
-            timestamp: *timestamp,
+        .map(|(index, timestamp)| {
+            ListOffsetsPartition::default().with_partition_index(*index).with_timestamp(*timestamp)
         })
         .collect();
-    ListOffsetsRequest {
-        replica_id: -1,
-        topics: vec![ListOffsetsTopic { name: s(topic), partitions }],
-        ..ListOffsetsRequest::default()
-    }
+    ListOffsetsRequest::default()
+        .with_replica_id((-1).into())
+        .with_topics(vec![ListOffsetsTopic::default().with_name(s(topic).into()).with_partitions(partitions)])
 }
 
 /// Looks (partition, timestamp) pairs up, in the newest version.
@@ -439,7 +435,7 @@ pub(crate) fn list_offsets(
     client: &mut Client,
     topic: &str,
     asked: &[(i32, i64)],
-) -> Vec<ottla_protocol::generated::list_offsets_response::ListOffsetsPartitionResponse> {
+) -> Vec<ottla_protocol::messages::list_offsets_response::ListOffsetsPartitionResponse> {
     client.call(&list_offsets_request(topic, asked), 11).topics.remove(0).partitions
 }
 

@@ -4,7 +4,7 @@ use super::batches::{around, varint, zstd_bomb};
 use super::child::Node;
 use crate::harness::client::Client;
 use crate::harness::fixture::*;
-use ottla_protocol::generated::list_offsets_request::ListOffsetsRequest;
+use ottla_protocol::messages::list_offsets_request::ListOffsetsRequest;
 use ottla_record::batch::{BatchError, batches, for_each_record};
 use ottla_record::compression::Compression;
 

@@ -4,7 +4,7 @@ use crate::harness::client::Client;
 use crate::harness::fixture::*;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::*;
-use ottla_protocol::generated::{OffsetCommitRequest, OffsetFetchRequest, offset_commit_request, offset_fetch_request};
+use ottla_protocol::messages::{OffsetCommitRequest, OffsetFetchRequest, offset_commit_request, offset_fetch_request};
 use std::path::Path;
 
 /// These settings make the cleaner check for work continuously.
@@ -226,27 +226,19 @@ fn the_offsets_topic_is_compacted_and_every_commit_is_there_after_a_crash() {
 }
 
 fn commit(client: &mut Client, group_id: &str, offset: i64) {
-    let request = OffsetCommitRequest {
-        group_id: s(group_id),
-        generation_id_or_member_epoch: -1,
-        retention_time_ms: -1,
-        topics: vec![offset_commit_request::OffsetCommitRequestTopic {
-            name: s("t"),
-            partitions: vec![offset_commit_request::OffsetCommitRequestPartition {
-                committed_offset: offset,
-                committed_leader_epoch: -1,
-                ..Default::default()
-            }],
-            ..Default::default()
-        }],
-        ..Default::default()
-    };
+    let request = OffsetCommitRequest::default().with_group_id(s(group_id).into()).with_topics(vec![
+        offset_commit_request::OffsetCommitRequestTopic::default().with_name(s("t").into()).with_partitions(vec![
+            offset_commit_request::OffsetCommitRequestPartition::default().with_committed_offset(offset),
+        ]),
+    ]);
     assert_eq!(client.call(&request, 8).topics[0].partitions[0].error_code, 0);
 }
 
 fn committed(client: &mut Client, group_id: &str) -> Option<i64> {
-    let topic = offset_fetch_request::OffsetFetchRequestTopic { name: s("t"), partition_indexes: vec![0] };
-    let request = OffsetFetchRequest { group_id: s(group_id), topics: Some(vec![topic]), ..Default::default() };
+    let topic = offset_fetch_request::OffsetFetchRequestTopic::default()
+        .with_name(s("t").into())
+        .with_partition_indexes(vec![0]);
+    let request = OffsetFetchRequest::default().with_group_id(s(group_id).into()).with_topics(Some(vec![topic]));
     let response = client.call(&request, 7);
     (response.error_code == 0).then(|| response.topics[0].partitions[0].committed_offset)
 }

@@ -5,10 +5,10 @@ use crate::harness::fixture::*;
 use bytes::Bytes;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::*;
-use ottla_protocol::generated::offset_commit_request::{
+use ottla_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use ottla_protocol::generated::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestTopic};
+use ottla_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestTopic};
 use std::path::Path;
 
 /// Files of a partition with this ending, in order.
@@ -186,26 +186,21 @@ fn groups_keep_within_their_limits() {
 
 /// Commits offset 7 for partition 0 of topic t, and returns the error code.
 fn commit(client: &mut Client, metadata: &str, retention_time_ms: i64) -> i16 {
-    let partition = OffsetCommitRequestPartition {
-        committed_offset: 7,
-        committed_leader_epoch: -1,
-        committed_metadata: Some(s(metadata)),
-        ..Default::default()
-    };
-    let request = OffsetCommitRequest {
-        group_id: s("g"),
-        generation_id_or_member_epoch: -1,
-        retention_time_ms,
-        topics: vec![OffsetCommitRequestTopic { name: s("t"), partitions: vec![partition], ..Default::default() }],
-        ..Default::default()
-    };
+    let partition =
+        OffsetCommitRequestPartition::default().with_committed_offset(7).with_committed_metadata(Some(s(metadata)));
+    let request = OffsetCommitRequest::default()
+        .with_group_id(s("g").into())
+        .with_retention_time_ms(retention_time_ms)
+        .with_topics(vec![
+            OffsetCommitRequestTopic::default().with_name(s("t").into()).with_partitions(vec![partition]),
+        ]);
     let version = if retention_time_ms >= 0 { 2 } else { 8 };
     client.call(&request, version).topics[0].partitions[0].error_code
 }
 
 fn committed(client: &mut Client) -> i64 {
-    let topic = OffsetFetchRequestTopic { name: s("t"), partition_indexes: vec![0] };
-    let request = OffsetFetchRequest { group_id: s("g"), topics: Some(vec![topic]), ..Default::default() };
+    let topic = OffsetFetchRequestTopic::default().with_name(s("t").into()).with_partition_indexes(vec![0]);
+    let request = OffsetFetchRequest::default().with_group_id(s("g").into()).with_topics(Some(vec![topic]));
     client.call(&request, 7).topics[0].partitions[0].committed_offset
 }
 

@@ -217,7 +217,7 @@ fn a_directory_is_shown_as_cordoned_from_the_level_that_has_it() {
     let settings =
         ["controller.quorum.bootstrap.servers=", "controller.quorum.voters=1@127.0.0.1:9093", "cordoned.log.dirs=*"];
     let broker = Broker::of(Broker::options(dir.path(), &settings));
-    let request = ottla_protocol::generated::DescribeLogDirsRequest { topics: None };
+    let request = ottla_protocol::messages::DescribeLogDirsRequest::default().with_topics(None);
     let is_cordoned = || broker.connect().call(&request, 5).results[0].is_cordoned;
     assert!(!is_cordoned());
     assert_eq!(update(&mut broker.connect(), &[("metadata.version", 30, 1)]), DONE);

@@ -1,25 +1,25 @@
 //! The controller fences a stopped or slow node, and the node then returns.
 
 use crate::harness::fixture::*;
-use ottla_protocol::generated::offset_commit_request::{
+use ottla_protocol::messages::MetadataRequest;
+use ottla_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use ottla_protocol::generated::offset_fetch_request::{
+use ottla_protocol::messages::offset_fetch_request::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
-use ottla_protocol::messages::MetadataRequest;
 use std::time::{Duration, Instant};
 
 fn commit(topic: &str, group: &str, offset: i64) -> OffsetCommitRequest {
-    let partition = OffsetCommitRequestPartition { committed_offset: offset, ..Default::default() };
-    let topic = OffsetCommitRequestTopic { name: s(topic), partitions: vec![partition], ..Default::default() };
-    OffsetCommitRequest { group_id: s(group), topics: vec![topic], ..Default::default() }
+    let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
+    let topic = OffsetCommitRequestTopic::default().with_name(s(topic).into()).with_partitions(vec![partition]);
+    OffsetCommitRequest::default().with_group_id(s(group).into()).with_topics(vec![topic])
 }
 
 fn committed(client: &mut crate::harness::client::Client, topic: &str, group: &str) -> (i16, i64) {
-    let topic = OffsetFetchRequestTopics { name: s(topic), partition_indexes: vec![0], ..Default::default() };
-    let group = OffsetFetchRequestGroup { group_id: s(group), topics: Some(vec![topic]), ..Default::default() };
-    let response = client.call(&OffsetFetchRequest { groups: vec![group], ..Default::default() }, 8);
+    let topic = OffsetFetchRequestTopics::default().with_name(s(topic).into()).with_partition_indexes(vec![0]);
+    let group = OffsetFetchRequestGroup::default().with_group_id(s(group).into()).with_topics(Some(vec![topic]));
+    let response = client.call(&OffsetFetchRequest::default().with_groups(vec![group]), 8);
     let group = &response.groups[0];
     (group.error_code, group.topics.first().map_or(-1, |t| t.partitions[0].committed_offset))
 }

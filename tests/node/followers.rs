@@ -14,10 +14,10 @@ use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, Encodable, Request};
 use ottla_base::ids::Uuid;
 use ottla_broker::boot::Options;
-use ottla_protocol::generated::offset_commit_request::{
+use ottla_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use ottla_protocol::generated::offset_fetch_request::{
+use ottla_protocol::messages::offset_fetch_request::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
 use ottla_record::batch::BatchBuilder;
@@ -725,15 +725,15 @@ fn a_consumer_is_sent_to_a_near_replica_that_it_can_reach_only() {
 
 /// A commit of offset 7.
 fn commit_request(topic: &str) -> OffsetCommitRequest {
-    let partition = OffsetCommitRequestPartition { committed_offset: 7, ..Default::default() };
-    let topic = OffsetCommitRequestTopic { name: s(topic), partitions: vec![partition], ..Default::default() };
-    OffsetCommitRequest { group_id: s("group"), topics: vec![topic], ..Default::default() }
+    let partition = OffsetCommitRequestPartition::default().with_committed_offset(7);
+    let topic = OffsetCommitRequestTopic::default().with_name(s(topic).into()).with_partitions(vec![partition]);
+    OffsetCommitRequest::default().with_group_id(s("group").into()).with_topics(vec![topic])
 }
 
 fn committed(client: &mut Client, topic: &str) -> i64 {
-    let topic = OffsetFetchRequestTopics { name: s(topic), partition_indexes: vec![0], ..Default::default() };
-    let group = OffsetFetchRequestGroup { group_id: s("group"), topics: Some(vec![topic]), ..Default::default() };
-    let response = client.call(&OffsetFetchRequest { groups: vec![group], ..Default::default() }, 8);
+    let topic = OffsetFetchRequestTopics::default().with_name(s(topic).into()).with_partition_indexes(vec![0]);
+    let group = OffsetFetchRequestGroup::default().with_group_id(s("group").into()).with_topics(Some(vec![topic]));
+    let response = client.call(&OffsetFetchRequest::default().with_groups(vec![group]), 8);
     response.groups[0].topics[0].partitions[0].committed_offset
 }
 
@@ -747,7 +747,7 @@ fn a_coordinator_continues_when_its_leader_stays_in_a_new_epoch() {
     create(&mut other, &topic, 1, &[]);
     client.send(&commit_request(&topic), 8);
     let mut debugging = list_offsets_request("__consumer_offsets", &[(0, -1)]);
-    debugging.replica_id = -2;
+    debugging.replica_id = (-2).into();
     wait_for("the commit's record", || other.call(&debugging, 7).topics[0].partitions[0].offset == 1);
     // Removing the follower starts a new leader epoch, and commits the pending record.
     reassign(&mut other, "__consumer_offsets", &[1]);

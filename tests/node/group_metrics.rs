@@ -7,9 +7,9 @@ use crate::node::groups::{commit, commit_request};
 use crate::node::large_groups::joining;
 use kafka_protocol::messages::ShareGroupHeartbeatRequest;
 use ottla_broker::boot::Options;
-use ottla_protocol::generated::share_fetch_request::{AcknowledgementBatch, FetchPartition, FetchTopic};
-use ottla_protocol::generated::streams_group_heartbeat_request::{Subtopology, Topology};
-use ottla_protocol::generated::{ShareFetchRequest, StreamsGroupHeartbeatRequest};
+use ottla_protocol::messages::share_fetch_request::{AcknowledgementBatch, FetchPartition, FetchTopic};
+use ottla_protocol::messages::streams_group_heartbeat_request::{Subtopology, Topology};
+use ottla_protocol::messages::{ShareFetchRequest, StreamsGroupHeartbeatRequest};
 
 const GROUP: i8 = 32;
 /// The name has characters that a label must escape.
@@ -27,17 +27,15 @@ fn groups_are_counted_by_protocol_and_state_with_what_they_do() {
 
     assert_eq!(commit(&mut client, &commit_request("simple", "t", "", -1, &[(0, 1)]), 8), [(0, 0)]);
     assert_eq!(client.call(&joining("g", "a", 1), 1).error_code, 0);
-    let part = Subtopology { subtopology_id: s("0"), source_topics: vec![s("missing")], ..Default::default() };
-    let streams = StreamsGroupHeartbeatRequest {
-        group_id: s("streams"),
-        member_id: s("a"),
-        rebalance_timeout_ms: 600_000,
-        topology: Some(Topology { epoch: 0, subtopologies: vec![part] }),
-        active_tasks: Some(Vec::new()),
-        standby_tasks: Some(Vec::new()),
-        warmup_tasks: Some(Vec::new()),
-        ..Default::default()
-    };
+    let part = Subtopology::default().with_subtopology_id(s("0")).with_source_topics(vec![s("missing").into()]);
+    let streams = StreamsGroupHeartbeatRequest::default()
+        .with_group_id(s("streams").into())
+        .with_member_id(s("a"))
+        .with_rebalance_timeout_ms(600_000)
+        .with_topology(Some(Topology::default().with_subtopologies(vec![part])))
+        .with_active_tasks(Some(Vec::new()))
+        .with_standby_tasks(Some(Vec::new()))
+        .with_warmup_tasks(Some(Vec::new()));
     assert_eq!(client.call(&streams, 0).error_code, 0);
 
     let earliest = alter_request(GROUP, SHARERS, &[("share.auto.offset.reset", 0, Some("earliest"))]);
@@ -45,18 +43,17 @@ fn groups_are_counted_by_protocol_and_state_with_what_they_do() {
     let join = ShareGroupHeartbeatRequest::default().with_group_id(group(SHARERS)).with_member_id(s("a"));
     let join = join.with_subscribed_topic_names(Some(vec![name("t")]));
     wait_for("a partition", || client.call(&join, 1).assignment.is_some_and(|it| !it.topic_partitions.is_empty()));
-    let fetch = |share_session_epoch, acknowledgement_batches| ShareFetchRequest {
-        group_id: Some(s(SHARERS)),
-        member_id: Some(s("a")),
-        share_session_epoch,
-        max_bytes: 1 << 20,
-        max_records: 100,
-        batch_size: 100,
-        topics: vec![FetchTopic {
-            topic_id,
-            partitions: vec![FetchPartition { partition_index: 0, acknowledgement_batches }],
-        }],
-        ..Default::default()
+    let fetch = |share_session_epoch, acknowledgement_batches| {
+        ShareFetchRequest::default()
+            .with_group_id(Some(s(SHARERS).into()))
+            .with_member_id(Some(s("a")))
+            .with_share_session_epoch(share_session_epoch)
+            .with_max_bytes(1 << 20)
+            .with_max_records(100)
+            .with_batch_size(100)
+            .with_topics(vec![FetchTopic::default().with_topic_id(topic_id).with_partitions(vec![
+                FetchPartition::default().with_partition_index(0).with_acknowledgement_batches(acknowledgement_batches),
+            ])])
     };
     let mut epoch = -1;
     wait_for("the records", || {
@@ -64,7 +61,7 @@ fn groups_are_counted_by_protocol_and_state_with_what_they_do() {
         let response = sharer.call(&fetch(epoch, Vec::new()), 1);
         response.responses.iter().flat_map(|it| &it.partitions).any(|it| !it.acquired_records.is_empty())
     });
-    let said = AcknowledgementBatch { first_offset: 0, last_offset: 2, acknowledge_types: vec![1, 1, 3] };
+    let said = AcknowledgementBatch::default().with_last_offset(2).with_acknowledge_types(vec![1, 1, 3]);
     assert_eq!(sharer.call(&fetch(epoch + 1, vec![said]), 1).error_code, 0);
 
     let value = |series: &str| {

@@ -10,7 +10,7 @@ use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::StrBytes;
 use ottla_base::ids::Uuid;
-use ottla_protocol::generated::{OffsetCommitRequest, OffsetFetchRequest, offset_commit_request, offset_fetch_request};
+use ottla_protocol::messages::{OffsetCommitRequest, OffsetFetchRequest, offset_commit_request, offset_fetch_request};
 
 pub(crate) fn join_request(group_id: &str, member: &str, protocols: &[&str]) -> JoinGroupRequest {
     let protocol = |p: &&str| JoinGroupRequestProtocol::default().with_name(s(p)).with_metadata(subscription(&["t"]));
@@ -79,24 +79,22 @@ pub(crate) fn commit_request(
     generation: i32,
     offsets: &[(i32, i64)],
 ) -> OffsetCommitRequest {
-    let partition = |(index, offset): &(i32, i64)| offset_commit_request::OffsetCommitRequestPartition {
-        partition_index: *index,
-        committed_offset: *offset,
-        committed_leader_epoch: -1,
-        committed_metadata: Some(s("note")),
+    let partition = |(index, offset): &(i32, i64)| {
+        offset_commit_request::OffsetCommitRequestPartition::default()
+            .with_partition_index(*index)
+            .with_committed_offset(*offset)
+            .with_committed_metadata(Some(s("note")))
     };
-    OffsetCommitRequest {
-        group_id: s(group_id),
-        member_id: s(member),
-        generation_id_or_member_epoch: generation,
-        group_instance_id: None,
-        retention_time_ms: -1,
-        topics: vec![offset_commit_request::OffsetCommitRequestTopic {
-            name: s(topic),
-            topic_id: Uuid::nil(),
-            partitions: offsets.iter().map(partition).collect(),
-        }],
-    }
+    OffsetCommitRequest::default()
+        .with_group_id(s(group_id).into())
+        .with_member_id(s(member))
+        .with_generation_id_or_member_epoch(generation)
+        .with_topics(vec![
+            offset_commit_request::OffsetCommitRequestTopic::default()
+                .with_name(s(topic).into())
+                .with_topic_id(Uuid::nil())
+                .with_partitions(offsets.iter().map(partition).collect()),
+        ])
 }
 
 pub(crate) fn commit(client: &mut Client, request: &OffsetCommitRequest, version: i16) -> Vec<(i32, i16)> {
@@ -114,13 +112,13 @@ pub(crate) fn fetch_offsets(
     topic: &str,
     partitions: Option<&[i32]>,
 ) -> Vec<(i32, i64, String, i16)> {
-    let request = OffsetFetchRequest {
-        group_id: s(group_id),
-        topics: partitions.map(|p| {
-            vec![offset_fetch_request::OffsetFetchRequestTopic { name: s(topic), partition_indexes: p.to_vec() }]
-        }),
-        ..Default::default()
-    };
+    let request = OffsetFetchRequest::default().with_group_id(s(group_id).into()).with_topics(partitions.map(|p| {
+        vec![
+            offset_fetch_request::OffsetFetchRequestTopic::default()
+                .with_name(s(topic).into())
+                .with_partition_indexes(p.to_vec()),
+        ]
+    }));
     let response = client.call(&request, 7);
     assert_eq!(response.error_code, 0);
     let mut found: Vec<_> = response
@@ -290,7 +288,7 @@ fn a_static_member_comes_back_without_a_rebalance_and_fences_its_old_instance() 
     request.group_instance_id = Some(s("instance-1"));
     let topic = unique("topic");
     create(&mut client, &topic, 1, &[]);
-    request.topics[0].name = s(&topic);
+    request.topics[0].name = s(&topic).into();
     assert_eq!(commit(&mut client, &request, 8), [(0, 82)]);
 
     let described = client.call(&DescribeGroupsRequest::default().with_groups(vec![group(g)]), 5).groups.remove(0);
@@ -331,7 +329,7 @@ fn offsets_are_committed_and_fetched_in_every_version() {
             request.topics[0].partitions[0].committed_leader_epoch = 0;
         }
         if version >= 10 {
-            request.topics[0].name = StrBytes::default();
+            request.topics[0].name = StrBytes::default().into();
             request.topics[0].topic_id = topic_id;
         }
         assert_eq!(commit(&mut client, &request, version), [(0, 0), (1, 0)], "v{version}");
@@ -360,19 +358,18 @@ fn an_unknown_group_or_topic_has_no_offsets_and_no_error() {
     assert_eq!(fetch_offsets(&mut client, g, topic, None), [(0, 3, "note".to_owned(), 0)], "null means all");
     // From version 10 on, a topic id that nobody knows is an error.
     let ask = |client: &mut Client, group_id: &str, member: Option<&str>, epoch, version| {
-        let request = OffsetFetchRequest {
-            groups: vec![offset_fetch_request::OffsetFetchRequestGroup {
-                group_id: s(group_id),
-                member_id: member.map(s),
-                member_epoch: epoch,
-                topics: Some(vec![offset_fetch_request::OffsetFetchRequestTopics {
-                    name: if version >= 10 { StrBytes::default() } else { s(topic) },
-                    topic_id: if version >= 10 { Uuid::from_u128(66) } else { Uuid::nil() },
-                    partition_indexes: vec![0],
-                }]),
-            }],
-            ..Default::default()
-        };
+        let request = OffsetFetchRequest::default().with_groups(vec![
+            offset_fetch_request::OffsetFetchRequestGroup::default()
+                .with_group_id(s(group_id).into())
+                .with_member_id(member.map(s))
+                .with_member_epoch(epoch)
+                .with_topics(Some(vec![
+                    offset_fetch_request::OffsetFetchRequestTopics::default()
+                        .with_name((if version >= 10 { StrBytes::default() } else { s(topic) }).into())
+                        .with_topic_id(if version >= 10 { Uuid::from_u128(66) } else { Uuid::nil() })
+                        .with_partition_indexes(vec![0]),
+                ])),
+        ]);
         let group = client.call(&request, version).groups.remove(0);
         let partitions: Vec<(i64, i16)> =
             group.topics.iter().flat_map(|t| &t.partitions).map(|p| (p.committed_offset, p.error_code)).collect();

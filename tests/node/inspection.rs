@@ -6,29 +6,22 @@ use crate::harness::fixture::*;
 use kafka_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::StrBytes;
-use ottla_protocol::generated::{
+use ottla_protocol::messages::{
     DescribeLogDirsRequest, DescribeLogDirsResponse, OffsetCommitRequest, describe_log_dirs_request,
     offset_commit_request,
 };
 
 fn commit(client: &mut Client, group_id: &str, topic: &str, partitions: &[i32]) {
-    let partition = |index: &i32| offset_commit_request::OffsetCommitRequestPartition {
-        partition_index: *index,
-        committed_offset: 3,
-        committed_leader_epoch: -1,
-        ..Default::default()
+    let partition = |index: &i32| {
+        offset_commit_request::OffsetCommitRequestPartition::default()
+            .with_partition_index(*index)
+            .with_committed_offset(3)
     };
-    let request = OffsetCommitRequest {
-        group_id: s(group_id),
-        generation_id_or_member_epoch: -1,
-        retention_time_ms: -1,
-        topics: vec![offset_commit_request::OffsetCommitRequestTopic {
-            name: s(topic),
-            partitions: partitions.iter().map(partition).collect(),
-            ..Default::default()
-        }],
-        ..Default::default()
-    };
+    let request = OffsetCommitRequest::default().with_group_id(s(group_id).into()).with_topics(vec![
+        offset_commit_request::OffsetCommitRequestTopic::default()
+            .with_name(s(topic).into())
+            .with_partitions(partitions.iter().map(partition).collect()),
+    ]);
     let response = client.call(&request, 8);
     assert!(response.topics[0].partitions.iter().all(|p| p.error_code == 0));
 }
@@ -221,7 +214,7 @@ fn log_directories_are_described_with_their_partitions() {
         found
     };
     for version in 1..=5 {
-        let all = client.call(&DescribeLogDirsRequest { topics: None }, version);
+        let all = client.call(&DescribeLogDirsRequest::default().with_topics(None), version);
         assert_eq!(all.error_code, 0);
         assert!(all.results.iter().all(|dir| dir.error_code == 0 && dir.log_dir.starts_with('/') && !dir.is_cordoned));
         assert_eq!(found(&all), [(0, 0, 0), (1, size, 0), (2, 0, 0)], "v{version}");
@@ -230,10 +223,12 @@ fn log_directories_are_described_with_their_partitions() {
             if version < 4 { space == (-1, -1) } else { space.0 >= space.1 && space.1 > 0 },
             "v{version}: {space:?}"
         );
-        let asked = describe_log_dirs_request::DescribableLogDirTopic { topic: s(topic), partitions: vec![1, 9] };
-        let one = client.call(&DescribeLogDirsRequest { topics: Some(vec![asked]) }, version);
+        let asked = describe_log_dirs_request::DescribableLogDirTopic::default()
+            .with_topic(s(topic).into())
+            .with_partitions(vec![1, 9]);
+        let one = client.call(&DescribeLogDirsRequest::default().with_topics(Some(vec![asked])), version);
         assert_eq!(found(&one), [(1, size, 0)]);
-        let none = client.call(&DescribeLogDirsRequest { topics: Some(vec![]) }, version);
+        let none = client.call(&DescribeLogDirsRequest::default().with_topics(Some(vec![])), version);
         assert!(!none.results.is_empty() && none.results.iter().all(|dir| dir.topics.is_empty()));
     }
 }

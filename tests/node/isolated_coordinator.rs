@@ -10,7 +10,7 @@ use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use kafka_protocol::messages::*;
 use ottla_base::ids::Uuid;
 use ottla_broker::boot::Options;
-use ottla_protocol::generated::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestTopic};
+use ottla_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestTopic};
 use ottla_protocol::messages::read_share_group_state_summary_request::{
     PartitionData, ReadShareGroupStateSummaryRequest, ReadStateSummaryData,
 };
@@ -98,8 +98,9 @@ fn lose(controller: Broker, coordinator: &Broker) {
 
 /// Returns the error code and the offsets of the group "g".
 pub(crate) fn committed(client: &mut Client) -> (i16, Vec<i64>) {
-    let topics = Some(vec![OffsetFetchRequestTopic { name: s("t"), partition_indexes: vec![0] }]);
-    let response = client.call(&OffsetFetchRequest { group_id: s("g"), topics, ..Default::default() }, 7);
+    let topics =
+        Some(vec![OffsetFetchRequestTopic::default().with_name(s("t").into()).with_partition_indexes(vec![0])]);
+    let response = client.call(&OffsetFetchRequest::default().with_group_id(s("g").into()).with_topics(topics), 7);
     (response.error_code, response.topics.iter().flat_map(|it| &it.partitions).map(|it| it.committed_offset).collect())
 }
 

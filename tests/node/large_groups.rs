@@ -5,7 +5,7 @@ use crate::harness::fixture::*;
 use crate::node::disks::World;
 use crate::node::groups::{commit_request, fetch_offsets};
 use kafka_protocol::messages::*;
-use ottla_protocol::generated::OffsetCommitRequest;
+use ottla_protocol::messages::OffsetCommitRequest;
 
 /// Builds a joining heartbeat that subscribes to `topics` topics. The first is `t`, and the others need not exist.
 pub(crate) fn joining(group_id: &str, member: &str, topics: usize) -> ConsumerGroupHeartbeatRequest {

@@ -5,7 +5,7 @@ use crate::harness::fixture::*;
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::*;
-use ottla_protocol::generated::DescribeLogDirsRequest;
+use ottla_protocol::messages::DescribeLogDirsRequest;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -54,7 +54,7 @@ fn alter_to(client: &mut Client, path: &str, topic: &str, partition: i32) -> i16
 
 /// Returns (directory, size, lag, whether it is a future replica) for each of the topic's logs in DescribeLogDirs.
 pub(crate) fn described(client: &mut Client, topic: &str) -> Vec<(PathBuf, i64, i64, bool)> {
-    let response = client.call(&DescribeLogDirsRequest { topics: None }, 4);
+    let response = client.call(&DescribeLogDirsRequest::default().with_topics(None), 4);
     let mut out = Vec::new();
     for dir in response.results {
         for partitions in dir.topics.into_iter().filter(|t| t.name.as_str() == topic).map(|t| t.partitions) {
@@ -331,7 +331,7 @@ fn a_relative_directory_is_described_by_the_name_that_moves_take() {
     let mut client = broker.connect();
     let topic = unique("relative");
     create(&mut client, &topic, 1, &[]);
-    let all = client.call(&DescribeLogDirsRequest { topics: None }, 4).results;
+    let all = client.call(&DescribeLogDirsRequest::default().with_topics(None), 4).results;
     let (here, there): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|dir| dir.topics.iter().any(|t| t.name.as_str() == topic));
     assert_eq!((here.len(), there.len()), (1, 1));

@@ -2,7 +2,7 @@
 
 use crate::harness::fixture::*;
 use kafka_protocol::messages::*;
-use ottla_protocol::generated::{OffsetCommitRequest, OffsetFetchRequest, offset_commit_request, offset_fetch_request};
+use ottla_protocol::messages::{OffsetCommitRequest, OffsetFetchRequest, offset_commit_request, offset_fetch_request};
 use ottla_record::batch::legacy;
 use ottla_record::compression::CompressionType;
 use std::path::Path;
@@ -132,27 +132,19 @@ fn records_from_before_kafka_0_11_are_served_and_followed_by_new_ones() {
 }
 
 fn commit(client: &mut crate::harness::client::Client, group_id: &str, offset: i64) {
-    let request = OffsetCommitRequest {
-        group_id: s(group_id),
-        generation_id_or_member_epoch: -1,
-        retention_time_ms: -1,
-        topics: vec![offset_commit_request::OffsetCommitRequestTopic {
-            name: s("kept"),
-            partitions: vec![offset_commit_request::OffsetCommitRequestPartition {
-                committed_offset: offset,
-                committed_leader_epoch: -1,
-                ..Default::default()
-            }],
-            ..Default::default()
-        }],
-        ..Default::default()
-    };
+    let request = OffsetCommitRequest::default().with_group_id(s(group_id).into()).with_topics(vec![
+        offset_commit_request::OffsetCommitRequestTopic::default().with_name(s("kept").into()).with_partitions(vec![
+            offset_commit_request::OffsetCommitRequestPartition::default().with_committed_offset(offset),
+        ]),
+    ]);
     assert_eq!(client.call(&request, 8).topics[0].partitions[0].error_code, 0);
 }
 
 fn committed(client: &mut crate::harness::client::Client, group_id: &str) -> i64 {
-    let topic = offset_fetch_request::OffsetFetchRequestTopic { name: s("kept"), partition_indexes: vec![0] };
-    let request = OffsetFetchRequest { group_id: s(group_id), topics: Some(vec![topic]), ..Default::default() };
+    let topic = offset_fetch_request::OffsetFetchRequestTopic::default()
+        .with_name(s("kept").into())
+        .with_partition_indexes(vec![0]);
+    let request = OffsetFetchRequest::default().with_group_id(s(group_id).into()).with_topics(Some(vec![topic]));
     let response = client.call(&request, 7);
     assert_eq!(response.error_code, 0);
     response.topics[0].partitions[0].committed_offset

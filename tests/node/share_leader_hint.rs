@@ -3,11 +3,11 @@
 use crate::harness::fixture::*;
 use crate::node::share_partitions::{ACCEPT, EARLIEST, Member, SETTINGS, prepare};
 use ottla_base::errors::KafkaError;
-use ottla_protocol::generated::share_acknowledge_request::{
+use ottla_protocol::messages::share_acknowledge_request::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch,
 };
-use ottla_protocol::generated::share_fetch_request::{FetchPartition, FetchTopic};
-use ottla_protocol::generated::{ShareAcknowledgeRequest, ShareFetchRequest};
+use ottla_protocol::messages::share_fetch_request::{FetchPartition, FetchTopic};
+use ottla_protocol::messages::{ShareAcknowledgeRequest, ShareFetchRequest};
 
 /// Returns the leader id and epoch of a failed fetch and of a failed acknowledgement.
 fn hints(strict: &str) -> [(i32, i32); 2] {
@@ -19,25 +19,23 @@ fn hints(strict: &str) -> [(i32, i32); 2] {
     let mut peer = Member::join(&broker);
     assert_eq!(peer.consume(&[ACCEPT]), (0, 9));
 
-    let missing = FetchPartition { partition_index: 7, ..FetchPartition::default() };
-    let request = ShareFetchRequest {
-        group_id: Some(s("g")),
-        member_id: Some(s(&unique("m"))),
-        topics: vec![FetchTopic { topic_id: peer.topic_id, partitions: vec![missing] }],
-        ..ShareFetchRequest::default()
-    };
+    let missing = FetchPartition::default().with_partition_index(7);
+    let request = ShareFetchRequest::default()
+        .with_group_id(Some(s("g").into()))
+        .with_member_id(Some(s(&unique("m"))))
+        .with_topics(vec![FetchTopic::default().with_topic_id(peer.topic_id).with_partitions(vec![missing])]);
     let fetched = client.call(&request, 2).responses.remove(0).partitions.remove(0);
     assert_eq!(fetched.error_code, KafkaError::UnknownTopicOrPartition.code());
 
-    let not_acquired = AcknowledgementBatch { first_offset: 10, last_offset: 10, acknowledge_types: vec![ACCEPT] };
-    let partitions = vec![AcknowledgePartition { partition_index: 0, acknowledgement_batches: vec![not_acquired] }];
-    let request = ShareAcknowledgeRequest {
-        group_id: request.group_id,
-        member_id: request.member_id,
-        share_session_epoch: 1,
-        is_renew_ack: false,
-        topics: vec![AcknowledgeTopic { topic_id: peer.topic_id, partitions }],
-    };
+    let not_acquired =
+        AcknowledgementBatch::default().with_first_offset(10).with_last_offset(10).with_acknowledge_types(vec![ACCEPT]);
+    let partitions =
+        vec![AcknowledgePartition::default().with_partition_index(0).with_acknowledgement_batches(vec![not_acquired])];
+    let request = ShareAcknowledgeRequest::default()
+        .with_group_id(request.group_id)
+        .with_member_id(request.member_id)
+        .with_share_session_epoch(1)
+        .with_topics(vec![AcknowledgeTopic::default().with_topic_id(peer.topic_id).with_partitions(partitions)]);
     let acknowledged = client.call(&request, 2).responses.remove(0).partitions.remove(0);
     assert_eq!(acknowledged.error_code, KafkaError::InvalidRecordState.code());
     [

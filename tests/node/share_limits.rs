@@ -3,8 +3,8 @@
 use crate::harness::fixture::*;
 use crate::node::quotas;
 use crate::node::share_partitions::{EARLIEST, Member, SETTINGS, configure, prepare};
-use ottla_protocol::generated::ShareFetchRequest;
-use ottla_protocol::generated::share_fetch_request::{FetchPartition, FetchTopic};
+use ottla_protocol::messages::ShareFetchRequest;
+use ottla_protocol::messages::share_fetch_request::{FetchPartition, FetchTopic};
 
 /// Returns the delivery counts in the first two throttled responses, with a delivery limit of 2.
 fn delivery_counts(strict: &str) -> [Vec<i16>; 2] {
@@ -30,17 +30,17 @@ fn delivery_counts(strict: &str) -> [Vec<i16>; 2] {
 }
 
 fn fetch_as_new_member(peer: &Member) -> ShareFetchRequest {
-    ShareFetchRequest {
-        group_id: Some(s("g")),
-        member_id: Some(s(&unique("m"))),
-        max_wait_ms: 600_000,
-        min_bytes: 1,
-        max_bytes: 1 << 20,
-        max_records: 500,
-        batch_size: 500,
-        topics: vec![FetchTopic { topic_id: peer.topic_id, partitions: vec![FetchPartition::default()] }],
-        ..ShareFetchRequest::default()
-    }
+    ShareFetchRequest::default()
+        .with_group_id(Some(s("g").into()))
+        .with_member_id(Some(s(&unique("m"))))
+        .with_max_wait_ms(600_000)
+        .with_min_bytes(1)
+        .with_max_bytes(1 << 20)
+        .with_max_records(500)
+        .with_batch_size(500)
+        .with_topics(vec![
+            FetchTopic::default().with_topic_id(peer.topic_id).with_partitions(vec![FetchPartition::default()]),
+        ])
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn the_partitions_of_a_share_fetch_get_equal_parts_of_its_size_limit() {
     }
     let mut request = fetch_as_new_member(&Member::join(&broker));
     request.max_bytes = 2 * record.len() as i32;
-    request.topics[0].partitions.push(FetchPartition { partition_index: 1, ..FetchPartition::default() });
+    request.topics[0].partitions.push(FetchPartition::default().with_partition_index(1));
     // A partition whose state is still loading gets no part.
     wait_for("a batch of each partition", || {
         let response = client.call(&request, 2);

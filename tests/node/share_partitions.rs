@@ -13,12 +13,12 @@ use kafka_protocol::messages::{
     ShareGroupHeartbeatRequest,
 };
 use ottla_base::ids::Uuid;
-use ottla_protocol::generated::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
-use ottla_protocol::generated::share_acknowledge_request::{
+use ottla_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use ottla_protocol::messages::share_acknowledge_request::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch,
 };
-use ottla_protocol::generated::share_fetch_request::{FetchPartition, FetchTopic};
-use ottla_protocol::generated::{DescribeShareGroupOffsetsRequest, ShareAcknowledgeRequest, ShareFetchRequest};
+use ottla_protocol::messages::share_fetch_request::{FetchPartition, FetchTopic};
+use ottla_protocol::messages::{DescribeShareGroupOffsetsRequest, ShareAcknowledgeRequest, ShareFetchRequest};
 use ottla_record::batch::stored_batches;
 use std::path::Path;
 
@@ -66,18 +66,18 @@ impl Member {
 
     /// Sends ShareFetch. Returns the first and the last acquired offset, or the error code.
     pub(crate) fn fetch(&mut self, max_wait_ms: i32) -> Result<Option<(i64, i64)>, i16> {
-        let request = ShareFetchRequest {
-            group_id: Some(s("g")),
-            member_id: Some(s(&self.id)),
-            share_session_epoch: self.session_epoch,
-            max_wait_ms,
-            min_bytes: 1,
-            max_bytes: 1 << 20,
-            max_records: 500,
-            batch_size: 500,
-            topics: vec![FetchTopic { topic_id: self.topic_id, partitions: vec![FetchPartition::default()] }],
-            ..ShareFetchRequest::default()
-        };
+        let request = ShareFetchRequest::default()
+            .with_group_id(Some(s("g").into()))
+            .with_member_id(Some(s(&self.id)))
+            .with_share_session_epoch(self.session_epoch)
+            .with_max_wait_ms(max_wait_ms)
+            .with_min_bytes(1)
+            .with_max_bytes(1 << 20)
+            .with_max_records(500)
+            .with_batch_size(500)
+            .with_topics(vec![
+                FetchTopic::default().with_topic_id(self.topic_id).with_partitions(vec![FetchPartition::default()]),
+            ]);
         self.session_epoch += 1;
         let returned = self.client.call(&request, 2);
         assert_eq!(returned.error_code, 0);
@@ -99,14 +99,13 @@ impl Member {
     }
 
     fn acknowledge(&mut self, session_epoch: i32, batches: Vec<AcknowledgementBatch>) -> Option<i16> {
-        let partitions = vec![AcknowledgePartition { partition_index: 0, acknowledgement_batches: batches }];
-        let request = ShareAcknowledgeRequest {
-            group_id: Some(s("g")),
-            member_id: Some(s(&self.id)),
-            share_session_epoch: session_epoch,
-            is_renew_ack: false,
-            topics: vec![AcknowledgeTopic { topic_id: self.topic_id, partitions }],
-        };
+        let partitions =
+            vec![AcknowledgePartition::default().with_partition_index(0).with_acknowledgement_batches(batches)];
+        let request = ShareAcknowledgeRequest::default()
+            .with_group_id(Some(s("g").into()))
+            .with_member_id(Some(s(&self.id)))
+            .with_share_session_epoch(session_epoch)
+            .with_topics(vec![AcknowledgeTopic::default().with_topic_id(self.topic_id).with_partitions(partitions)]);
         self.session_epoch += 1;
         let returned = self.client.call(&request, 2);
         assert_eq!(returned.error_code, 0);
@@ -119,7 +118,10 @@ impl Member {
 
     pub(crate) fn consume(&mut self, types: &[i8]) -> (i64, i64) {
         let (first_offset, last_offset) = self.take();
-        let said = AcknowledgementBatch { first_offset, last_offset, acknowledge_types: types.to_vec() };
+        let said = AcknowledgementBatch::default()
+            .with_first_offset(first_offset)
+            .with_last_offset(last_offset)
+            .with_acknowledge_types(types.to_vec());
         assert_eq!(self.acknowledge(self.session_epoch, vec![said]), Some(0));
         (first_offset, last_offset)
     }
@@ -162,8 +164,8 @@ fn delete_group(client: &mut Client) {
 }
 
 fn start_offset_and_lag(client: &mut Client) -> (i64, i64) {
-    let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: s("g"), topics: None }];
-    let returned = client.call(&DescribeShareGroupOffsetsRequest { groups }, 1);
+    let groups = vec![DescribeShareGroupOffsetsRequestGroup::default().with_group_id(s("g").into()).with_topics(None)];
+    let returned = client.call(&DescribeShareGroupOffsetsRequest::default().with_groups(groups), 1);
     let partition = &returned.groups[0].topics[0].partitions[0];
     (partition.start_offset, partition.lag)
 }

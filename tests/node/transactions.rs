@@ -8,8 +8,8 @@ use crate::node::clock::{NEVER_IDLE, with_clock};
 use kafka_protocol::messages::describe_transactions_response::TransactionState;
 use kafka_protocol::messages::*;
 use ottla_broker::boot::Options;
-use ottla_protocol::generated::TxnOffsetCommitRequest;
-use ottla_protocol::generated::txn_offset_commit_request::{
+use ottla_protocol::messages::TxnOffsetCommitRequest;
+use ottla_protocol::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 use ottla_record::generated::transaction::{
@@ -89,15 +89,15 @@ impl Producer {
 
     /// Adds an offset of the group "g" to the transaction.
     pub(crate) fn send_offset(&mut self, committed_offset: i64) -> i16 {
-        let partitions = vec![TxnOffsetCommitRequestPartition { committed_offset, ..Default::default() }];
-        let request = TxnOffsetCommitRequest {
-            transactional_id: id().0,
-            group_id: s("g"),
-            producer_id: self.id,
-            producer_epoch: self.epoch,
-            topics: vec![TxnOffsetCommitRequestTopic { name: s("t"), partitions, ..Default::default() }],
-            ..Default::default()
-        };
+        let partitions = vec![TxnOffsetCommitRequestPartition::default().with_committed_offset(committed_offset)];
+        let request = TxnOffsetCommitRequest::default()
+            .with_transactional_id(id().0.into())
+            .with_group_id(s("g").into())
+            .with_producer_id(self.id.into())
+            .with_producer_epoch(self.epoch)
+            .with_topics(vec![
+                TxnOffsetCommitRequestTopic::default().with_name(s("t").into()).with_partitions(partitions),
+            ]);
         self.client.call(&request, 5).topics[0].partitions[0].error_code
     }
 

@@ -6,8 +6,8 @@ use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData
 use kafka_protocol::messages::update_raft_voter_request::{KRaftVersionFeature, Listener as UpdateListener};
 use kafka_protocol::messages::*;
 use ottla_base::ids::{Uuid, uuid_to_text};
-use ottla_protocol::generated::AddRaftVoterRequest;
-use ottla_protocol::generated::add_raft_voter_request::Listener;
+use ottla_protocol::messages::AddRaftVoterRequest;
+use ottla_protocol::messages::add_raft_voter_request::Listener;
 use std::net::{SocketAddr, TcpListener};
 
 const STRANGER: Uuid = Uuid::from_u128(7);
@@ -27,15 +27,15 @@ fn voter(client: &mut Client) -> (Uuid, i32) {
 }
 
 fn add_request(id: i32, at: SocketAddr) -> AddRaftVoterRequest {
-    let listener = Listener { name: s("CONTROLLER"), host: s(&at.ip().to_string()), port: at.port() };
-    AddRaftVoterRequest {
-        cluster_id: None,
-        timeout_ms: 60_000,
-        voter_id: id,
-        voter_directory_id: STRANGER,
-        listeners: vec![listener],
-        ack_when_committed: true,
-    }
+    let listener =
+        Listener::default().with_name(s("CONTROLLER")).with_host(s(&at.ip().to_string())).with_port(at.port());
+    AddRaftVoterRequest::default()
+        .with_cluster_id(None)
+        .with_timeout_ms(60_000)
+        .with_voter_id(id)
+        .with_voter_directory_id(STRANGER)
+        .with_listeners(vec![listener])
+        .with_ack_when_committed(true)
 }
 
 fn outcome(code: i16, message: Option<kafka_protocol::protocol::StrBytes>) -> (i16, String) {
@@ -67,15 +67,15 @@ fn wrong_requests_to_join_or_leave_are_rejected_as_by_kafka() {
     let key = |id, directory| format!("ReplicaKey(id={id}, directoryId={})", uuid_to_text(directory));
     let set = format!("[{}]", key(1, directory));
     for mut client in [client, broker.connect_to_controller()] {
-        let cluster = AddRaftVoterRequest { cluster_id: Some(s("x")), ..add_request(2, nowhere()) };
+        let cluster = add_request(2, nowhere()).with_cluster_id(Some(s("x")));
         let (code, text) = add(&mut client, &cluster);
         assert!(code == 104 && text.starts_with("The given id \"x\" doesn't match the cluster id \""), "{code} {text}");
         let invalid = (42, "Add voter request didn't include a valid voter".to_owned());
         assert_eq!(add(&mut client, &add_request(-1, nowhere())), invalid);
-        let nil = AddRaftVoterRequest { voter_directory_id: Uuid::nil(), ..add_request(2, nowhere()) };
+        let nil = add_request(2, nowhere()).with_voter_directory_id(Uuid::nil());
         assert_eq!(add(&mut client, &nil), invalid);
         let mut elsewhere = add_request(2, nowhere());
-        elsewhere.listeners[0] = Listener { name: s("other"), host: s("h"), port: 5 };
+        elsewhere.listeners[0] = Listener::default().with_name(s("other")).with_host(s("h")).with_port(5);
         let text = "Add voter request didn't include the endpoint (Endpoints(endpoints={ListenerName(OTHER)=h/<unresolved>:5})) \
                     for the default listener ListenerName(CONTROLLER)";
         assert_eq!(add(&mut client, &elsewhere), (42, text.to_owned()));

@@ -198,7 +198,7 @@ fn pipelined_requests_see_what_those_before_them_did() {
         client.send(&fetch_request(&[(topic, 0, 2 * i + 1)]), 12);
     }
     for i in 0..100i64 {
-        let offsets = client.receive::<ottla_protocol::generated::ListOffsetsRequest>(7);
+        let offsets = client.receive::<ottla_protocol::messages::ListOffsetsRequest>(7);
         assert_eq!(offsets.topics[0].partitions[0].offset, 2 * i + 1);
         let produced = client.receive::<ProduceRequest>(9);
         assert_eq!(produced.responses[0].partition_responses[0].base_offset, 2 * i + 1);

@@ -93,17 +93,15 @@ impl Client {
         isolation: Isolation,
     ) -> BTreeMap<TopicPartition, Result<ListedOffset>> {
         let entries = times.iter().map(|(timestamp, it)| {
-            (
-                it,
-                ListOffsetsPartition { partition_index: it.partition, current_leader_epoch: -1, timestamp: *timestamp },
-            )
+            (it, ListOffsetsPartition::default().with_partition_index(it.partition).with_timestamp(*timestamp))
         });
-        let request = ListOffsetsRequest {
-            replica_id: -1,
-            isolation_level: isolation as i8,
-            topics: by_topic(entries).map(|(name, partitions)| ListOffsetsTopic { name, partitions }).collect(),
-            timeout_ms: millis(self.config().api_timeout),
-        };
+        let topics = by_topic(entries)
+            .map(|(name, partitions)| ListOffsetsTopic::default().with_name(name.into()).with_partitions(partitions));
+        let request = ListOffsetsRequest::default()
+            .with_replica_id((-1).into())
+            .with_isolation_level(isolation as i8)
+            .with_topics(topics.collect())
+            .with_timeout_ms(millis(self.config().api_timeout));
         let version_min = times.iter().map(|(time, _)| first_version_with(*time)).max().unwrap_or(0);
         let (topics, otherwise) = match call.versions(version_min..=i16::MAX).send(&request).await {
             Ok(response) => {
@@ -142,13 +140,17 @@ impl Client {
     ) -> Result<BTreeMap<TopicPartition, Committed>> {
         let topics = |partitions: &[TopicPartition]| {
             let topics = by_topic(BTreeSet::from_iter(partitions).into_iter().map(|it| (it, it.partition)));
-            topics.map(|(name, partition_indexes)| OffsetFetchRequestTopic { name, partition_indexes }).collect()
+            topics
+                .map(|(name, partition_indexes)| {
+                    OffsetFetchRequestTopic::default().with_name(name.into()).with_partition_indexes(partition_indexes)
+                })
+                .collect()
         };
-        let request = |version| OffsetFetchRequest {
-            group_id: text(group),
-            topics: partitions.map(topics),
-            groups: Vec::new(),
-            require_stable: stability == Stability::Required && version >= 7,
+        let request = |version| {
+            OffsetFetchRequest::default()
+                .with_group_id(text(group).into())
+                .with_topics(partitions.map(topics))
+                .with_require_stable(stability == Stability::Required && version >= 7)
         };
         // Stop at version 7, because later versions use a different format that batches several groups.
         let call = self.call("offsetFetch", To::Coordinator(group)).versions(0..=7);
@@ -199,23 +201,22 @@ impl Client {
 
 fn commit_request(group: &str, member: &Member, offsets: &BTreeMap<TopicPartition, Committed>) -> OffsetCommitRequest {
     let entries = offsets.iter().map(|(partition, committed)| {
-        let entry = OffsetCommitRequestPartition {
-            partition_index: partition.partition,
-            committed_offset: committed.offset,
-            committed_leader_epoch: committed.leader_epoch,
-            committed_metadata: Some(text(&committed.metadata)),
-        };
+        let entry = OffsetCommitRequestPartition::default()
+            .with_partition_index(partition.partition)
+            .with_committed_offset(committed.offset)
+            .with_committed_leader_epoch(committed.leader_epoch)
+            .with_committed_metadata(Some(text(&committed.metadata)));
         (partition, entry)
     });
-    let topic = |(name, partitions)| OffsetCommitRequestTopic { name, partitions, ..Default::default() };
-    OffsetCommitRequest {
-        group_id: text(group),
-        generation_id_or_member_epoch: member.generation,
-        member_id: member.id.clone(),
-        group_instance_id: member.instance_id.clone(),
-        retention_time_ms: -1,
-        topics: by_topic(entries).map(topic).collect(),
-    }
+    let topics = by_topic(entries).map(|(name, partitions)| {
+        OffsetCommitRequestTopic::default().with_name(name.into()).with_partitions(partitions)
+    });
+    OffsetCommitRequest::default()
+        .with_group_id(text(group).into())
+        .with_generation_id_or_member_epoch(member.generation)
+        .with_member_id(member.id.clone())
+        .with_group_instance_id(member.instance_id.clone())
+        .with_topics(topics.collect())
 }
 
 /// Returns the first ListOffsets version that supports a special timestamp. An older broker would treat it as an

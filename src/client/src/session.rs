@@ -139,11 +139,9 @@ fn throttle_end(throttle_time_ms: i32) -> Option<Instant> {
 }
 
 async fn fetch_api_versions(connection: &mut Connection, deadline: Instant) -> Result<ApiVersionsResponse> {
-    let request = ApiVersionsRequest {
-        client_software_name: text("ottla"),
-        client_software_version: text(env!("CARGO_PKG_VERSION")),
-        ..Default::default()
-    };
+    let request = ApiVersionsRequest::default()
+        .with_client_software_name(text("ottla"))
+        .with_client_software_version(text(env!("CARGO_PKG_VERSION")));
     let mut version = API_VERSIONS_VERSION;
     loop {
         let body = encode(&request, version)?;

@@ -66,7 +66,7 @@ pub(crate) fn table(offered: &[ApiVersion]) -> String {
 }
 
 fn line(offered: &ApiVersion) -> String {
-    let ApiVersion { api_key: key, min_version: min, max_version: max } = *offered;
+    let ApiVersion { api_key: key, min_version: min, max_version: max, .. } = *offered;
     let range = if min == max { min.to_string() } else { format!("{min} to {max}") };
     let (name, verdict) = match (Api::of(key), REMOVED_APIS.iter().find(|(removed, _)| *removed == key)) {
         (Some(api), _) if api.max_version < min => (api.name, "unusable: node too new".to_owned()),
@@ -91,7 +91,15 @@ mod tests {
             (4, 0, 7, "LeaderAndIsr(4): 0 to 7 [unusable: node too new]"),
             (10_000, 0, 1, "UNKNOWN(10000): 0 to 1"),
         ] {
-            assert_eq!(line(&ApiVersion { api_key, min_version, max_version }), expected);
+            assert_eq!(
+                line(
+                    &ApiVersion::default()
+                        .with_api_key(api_key)
+                        .with_min_version(min_version)
+                        .with_max_version(max_version)
+                ),
+                expected
+            );
         }
     }
 }

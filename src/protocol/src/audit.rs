@@ -1,6 +1,7 @@
 //! Checks ("audits") the structure of a message body against its schema before it is decoded.
 //!
-//! kafka-protocol's decoder reserves memory by counts from the wire, so that a frame of a few bytes can abort the process.
+//! kafka-protocol's decoder checks a count only against the bytes that are left, and an element in memory can be many
+//! times as large as on the wire. So the memory for a decoded message is estimated here, and reserved before decoding.
 //! A body that passes here is one whose every count and length fits in the bytes that are there, with nulls only where
 //! the schema has them; its decoded size is bounded by the returned estimate. The walk allocates nothing, and recurses only
 //! as deep as the schema is nested.

@@ -1,10 +1,10 @@
-//! Tests the audit against kafka-protocol and the generated codecs. They must decode every byte of a body that the
+//! Tests the audit against kafka-protocol. That must decode every byte of a body that the
 //! audit accepts, and the audit must reject truncated bodies and wrong lengths. Bodies are generated from the table, so
 //! that every field of every version occurs.
 
 use super::*;
 use crate::api::APIS;
-use crate::generated::crate_checks::{crate_requests, crate_structs, typed_messages};
+use crate::generated::crate_checks::{crate_requests, crate_structs};
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, Encodable, Message};
@@ -205,59 +205,20 @@ fn kafka_protocol_decodes_what_passes_and_encodes_it_back() {
     assert!(versions > 250, "{versions}");
 }
 
-#[test]
-fn generated_requests_decode_what_passes_and_encode_it_back() {
-    macro_rules! check {
-        ($request:ident, $response:ident) => {{
-            use crate::generated::$request as Request;
-            let api = crate::api::Api::of(Request::API_KEY).unwrap();
-            assert_eq!(
-                (
-                    <Request as kafka_protocol::protocol::Message>::VERSIONS.min,
-                    <Request as kafka_protocol::protocol::Message>::VERSIONS.max
-                ),
-                (api.min_version, api.max_version)
-            );
-            for version in api.min_version..=api.max_version {
-                for seed in 0..16 {
-                    let body = Sampler::body(api, version, seed);
-                    let mut rest = body.clone();
-                    let request = Request::decode(&mut rest, version).unwrap();
-                    assert_eq!(rest.len(), 0, "{} v{version}", api.name);
-                    let mut again = BytesMut::new();
-                    request.encode(&mut again, version).unwrap();
-                    // Decoding drops unknown tags, so compare the decoded messages instead of the bytes.
-                    assert_eq!(Request::decode(&mut again.freeze(), version), Ok(request));
-                }
-            }
-        }};
-    }
-    typed_messages!(check);
-}
-
-/// If the crate is missing a version of an API, Ottla has its own codecs for that API. No API is only partly supported.
+/// If this fails for a new release of Kafka, add the API to `TYPED` in `scripts/generator/rpc.py`.
 #[test]
 fn each_version_of_each_api_has_a_codec() {
     let mut complete: Vec<i16> = Vec::new();
-    macro_rules! in_crate {
+    macro_rules! check {
         ($key:literal, $request:ident) => {
             let api = crate::api::Api::of($key).unwrap();
-            let known = <$request as Message>::VERSIONS;
+            let known = <crate::messages::$request as Message>::VERSIONS;
             if known.min <= api.min_version && known.max >= api.max_version {
                 complete.push($key);
             }
         };
     }
-    crate_requests!(in_crate);
-    macro_rules! ours {
-        ($request:ident, $response:ident) => {
-            complete.push(crate::generated::$request::API_KEY);
-        };
-    }
-    typed_messages!(ours);
-    complete.sort();
-    // The crate has caught up with the APIs that have codecs of our own.
-    complete.dedup();
+    crate_requests!(check);
     assert_eq!(complete, APIS.iter().map(|api| api.key).collect::<Vec<_>>());
 }
 

@@ -1,15 +1,12 @@
 //! Kafka's protocol as bytes: frames, headers, the audit of what arrives, and the messages.
 //!
 //! Modules in reading order: [`frame`] (sizes of frames), [`header`], [`api`] (facts about each API), [`audit`],
-//! [`messages`] (every request and response: kafka-protocol's, or ours for a few APIs),
-//! [`generated`], [`own_tag`], [`lost_offsets`], [`unread_age`], [`throttle`], [`repair`] (strings that are not UTF-8).
+//! [`messages`] (every request and response), [`generated`],
+//! [`own_tag`], [`lost_offsets`], [`unread_age`], [`throttle`], [`repair`] (strings that are not UTF-8).
 //! Pure functions; runs on whatever thread calls it.
 //!
 //! Invariant: no byte from the network panics here, and nothing is allocated by a length that was not proven to fit.
 
-// Before `generated`, which uses its macros.
-#[macro_use]
-mod codec;
 pub mod api;
 pub mod audit;
 pub mod frame;

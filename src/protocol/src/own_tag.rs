@@ -62,21 +62,24 @@ mod tests {
     use super::*;
     use crate::audit::audit_request;
     use crate::messages::{ApiVersionsRequest, BrokerHeartbeatRequest};
+    use kafka_protocol::protocol::{Decodable, Encodable, Request};
     use ottla_base::ids::Uuid;
 
-    const HEARTBEAT: i16 = BrokerHeartbeatRequest::API_KEY;
+    const HEARTBEAT: i16 = BrokerHeartbeatRequest::KEY;
 
     #[test]
-    fn the_tag_is_found_after_kafkas_tags_and_other_decoders_skip_it() {
+    fn the_tag_is_found_after_kafkas_tags_and_is_unknown_to_other_decoders() {
         for offline_log_dirs in [Vec::new(), vec![Uuid::from_u128(7)]] {
-            let request = BrokerHeartbeatRequest { broker_id: 3, offline_log_dirs, ..Default::default() };
+            let request =
+                BrokerHeartbeatRequest::default().with_broker_id(3.into()).with_offline_log_dirs(offline_log_dirs);
             let mut body = BytesMut::new();
             request.encode(&mut body, 2).unwrap();
             assert_eq!(find(HEARTBEAT, 2, Side::Request, &body), None);
             let tagged = with(HEARTBEAT, 2, Side::Request, &body, &[9; 200]).unwrap().freeze();
             assert_eq!(find(HEARTBEAT, 2, Side::Request, &tagged), Some(&[9; 200][..]));
             assert!(audit_request(HEARTBEAT, 2, &tagged).is_ok());
-            assert_eq!(BrokerHeartbeatRequest::decode(&mut tagged.clone(), 2).unwrap(), request);
+            let expected = request.with_unknown_tagged_field(TAG as i32, vec![9; 200].into());
+            assert_eq!(BrokerHeartbeatRequest::decode(&mut tagged.clone(), 2).unwrap(), expected);
             for length in 0..tagged.len() {
                 assert_eq!(find(HEARTBEAT, 2, Side::Request, &tagged[..length]), None, "{length}");
             }
@@ -85,7 +88,7 @@ mod tests {
 
     #[test]
     fn a_version_without_tagged_fields_takes_none() {
-        assert_eq!(with(ApiVersionsRequest::API_KEY, 2, Side::Request, &[], &[1]), None);
-        assert_eq!(find(ApiVersionsRequest::API_KEY, 2, Side::Request, &[1, 0xf4, 0x9e, 1, 0]), None);
+        assert_eq!(with(ApiVersionsRequest::KEY, 2, Side::Request, &[], &[1]), None);
+        assert_eq!(find(ApiVersionsRequest::KEY, 2, Side::Request, &[1, 0xf4, 0x9e, 1, 0]), None);
     }
 }

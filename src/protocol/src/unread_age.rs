@@ -25,15 +25,17 @@ pub fn request<'a>(positions: impl IntoIterator<Item = Position<'a>>) -> ListOff
     let mut topics = Vec::<ListOffsetsTopic>::new();
     for (name, partition_index, offset) in positions.into_iter().filter(|it| OFFSETS.contains(&it.2)) {
         let timestamp = FIRST_TIMESTAMP + offset;
-        let asked = ListOffsetsPartition { partition_index, current_leader_epoch: -1, timestamp };
+        let asked = ListOffsetsPartition::default().with_partition_index(partition_index).with_timestamp(timestamp);
         match topics.last_mut().filter(|topic| topic.name.as_str() == name) {
             Some(topic) => topic.partitions.push(asked),
-            None => {
-                topics.push(ListOffsetsTopic { name: StrBytes::from_string(name.to_owned()), partitions: vec![asked] })
-            }
+            None => topics.push(
+                ListOffsetsTopic::default()
+                    .with_name(StrBytes::from_string(name.to_owned()).into())
+                    .with_partitions(vec![asked]),
+            ),
         }
     }
-    ListOffsetsRequest { replica_id: -1, topics, ..ListOffsetsRequest::default() }
+    ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(topics)
 }
 
 /// Returns the offset that a partition of a query asks about, or `None` for an ordinary timestamp.
@@ -44,7 +46,11 @@ pub fn offset_of(asked: &ListOffsetsPartition) -> Option<i64> {
 /// Returns the result for one position. `age_ms` is 0 if no record follows, and `None` if it is unknown.
 pub fn result(partition_index: i32, offset: i64, age_ms: Option<i64>) -> ListOffsetsPartitionResponse {
     let timestamp = age_ms.unwrap_or(-1);
-    ListOffsetsPartitionResponse { partition_index, error_code: 0, timestamp, offset, leader_epoch: MARK }
+    ListOffsetsPartitionResponse::default()
+        .with_partition_index(partition_index)
+        .with_timestamp(timestamp)
+        .with_offset(offset)
+        .with_leader_epoch(MARK)
 }
 
 /// Returns the positions that a broker has understood, each with its age as in [`result`].
@@ -66,12 +72,16 @@ mod tests {
         let asked = request([("t", 0, 0), ("t", 0, 5), ("t", 1, -1), ("t", 1, i64::MAX)]).topics.remove(0).partitions;
         assert_eq!(Vec::from_iter(asked.iter().map(offset_of)), [Some(0), Some(5)]);
         for timestamp in [i64::MIN, -7, -2, -1, 0, i64::MAX] {
-            assert_eq!(offset_of(&ListOffsetsPartition { timestamp, ..Default::default() }), None);
+            assert_eq!(offset_of(&ListOffsetsPartition::default().with_timestamp(timestamp)), None);
         }
-        let of_kafka = ListOffsetsPartitionResponse { timestamp: 9, offset: 0, ..Default::default() };
+        let of_kafka = ListOffsetsPartitionResponse::default().with_timestamp(9).with_offset(0);
         let partitions = vec![result(0, 5, Some(70)), result(1, 6, None), of_kafka];
-        let topics = vec![ListOffsetsTopicResponse { name: StrBytes::from_static_str("t"), partitions }];
-        let response = ListOffsetsResponse { topics, ..Default::default() };
+        let topics = vec![
+            ListOffsetsTopicResponse::default()
+                .with_name(StrBytes::from_static_str("t").into())
+                .with_partitions(partitions),
+        ];
+        let response = ListOffsetsResponse::default().with_topics(topics);
         assert_eq!(Vec::from_iter(results(&response)), [(("t", 0, 5), Some(70)), (("t", 1, 6), None)]);
     }
 }

@@ -33,7 +33,7 @@ fn request_of(api: &str, selector: &str) -> (i16, i16, Bytes) {
             encoded(MetadataRequest::default().with_topics(Some(vec![topic])), 12)
         }
         "OffsetCommit" => encoded(commit_request("g", "t", "", -1, &[(0, 0)]), 9),
-        "OffsetFetch" => encoded(OffsetFetchRequest { group_id: g.0, ..Default::default() }, 7),
+        "OffsetFetch" => encoded(OffsetFetchRequest::default().with_group_id(g.0.into()), 7),
         "FindCoordinator" => {
             let (kind, key) = if selector == "transactional_id" { (1, x.0) } else { (0, g.0) };
             encoded(FindCoordinatorRequest::default().with_key_type(kind).with_coordinator_keys(vec![key]), 6)
@@ -64,12 +64,18 @@ fn request_of(api: &str, selector: &str) -> (i16, i16, Bytes) {
         "EndTxn" => encoded(EndTxnRequest::default().with_transactional_id(x), 5),
         "TxnOffsetCommit" => {
             let partitions = vec![Default::default()];
-            let topics = vec![txn_offset_commit_request::TxnOffsetCommitRequestTopic {
-                name: t.0,
-                partitions,
-                ..Default::default()
-            }];
-            encoded(TxnOffsetCommitRequest { transactional_id: x.0, group_id: g.0, topics, ..Default::default() }, 5)
+            let topics = vec![
+                txn_offset_commit_request::TxnOffsetCommitRequestTopic::default()
+                    .with_name(t.0.into())
+                    .with_partitions(partitions),
+            ];
+            encoded(
+                TxnOffsetCommitRequest::default()
+                    .with_transactional_id(x.0.into())
+                    .with_group_id(g.0.into())
+                    .with_topics(topics),
+                5,
+            )
         }
         "DescribeConfigs" => {
             let topic = describe_configs_request::DescribeConfigsResource::default().with_resource_type(2);
@@ -79,7 +85,7 @@ fn request_of(api: &str, selector: &str) -> (i16, i16, Bytes) {
             let topic = create_partitions_request::CreatePartitionsTopic::default().with_name(t);
             encoded(CreatePartitionsRequest::default().with_topics(vec![topic]).with_timeout_ms(60_000), 3)
         }
-        "DeleteGroups" => encoded(DeleteGroupsRequest { groups_names: vec![g.0] }, 2),
+        "DeleteGroups" => encoded(DeleteGroupsRequest::default().with_groups_names(vec![g.0.into()]), 2),
         "IncrementalAlterConfigs" => {
             let topic = incremental_alter_configs_request::AlterConfigsResource::default().with_resource_type(2);
             encoded(IncrementalAlterConfigsRequest::default().with_resources(vec![topic.with_resource_name(t.0)]), 1)
@@ -98,12 +104,12 @@ fn request_of(api: &str, selector: &str) -> (i16, i16, Bytes) {
         }
         "ShareGroupHeartbeat" => encoded(ShareGroupHeartbeatRequest::default().with_group_id(g), 1),
         "ShareFetch" => {
-            encoded(ShareFetchRequest { group_id: Some(g.0), member_id: Some(s("m")), ..Default::default() }, 2)
+            encoded(ShareFetchRequest::default().with_group_id(Some(g.0.into())).with_member_id(Some(s("m"))), 2)
         }
         "ShareAcknowledge" => {
-            encoded(ShareAcknowledgeRequest { group_id: Some(g.0), member_id: Some(s("m")), ..Default::default() }, 2)
+            encoded(ShareAcknowledgeRequest::default().with_group_id(Some(g.0.into())).with_member_id(Some(s("m"))), 2)
         }
-        "StreamsGroupHeartbeat" => encoded(StreamsGroupHeartbeatRequest { group_id: g.0, ..Default::default() }, 0),
+        "StreamsGroupHeartbeat" => encoded(StreamsGroupHeartbeatRequest::default().with_group_id(g.0.into()), 0),
         other => panic!("{other} takes errors, and has no request here"),
     }
 }

@@ -8,8 +8,8 @@ use crate::node::share_partitions::{self, ACCEPT, EARLIEST, Member};
 use crate::node::transactions::{ABORT, COMMIT, Producer};
 use kafka_protocol::messages::DeleteRecordsRequest;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
-use ottla_protocol::generated::StreamsGroupHeartbeatRequest;
-use ottla_protocol::generated::streams_group_heartbeat_request::{Subtopology, Topology};
+use ottla_protocol::messages::StreamsGroupHeartbeatRequest;
+use ottla_protocol::messages::streams_group_heartbeat_request::{Subtopology, Topology};
 use std::thread;
 
 const UNKNOWN_MEMBER_ID: i16 = 25;
@@ -126,17 +126,15 @@ fn the_topics_of_a_regular_expression_are_awaited() {
 
 /// Joins the streams group "g" as the member "m", and returns that member's next heartbeat.
 pub(super) fn join_streams_group(client: &mut Client) -> StreamsGroupHeartbeatRequest {
-    let part = Subtopology { subtopology_id: s("0"), source_topics: vec![s("t")], ..Default::default() };
-    let mut request = StreamsGroupHeartbeatRequest {
-        group_id: s("g"),
-        member_id: s("m"),
-        rebalance_timeout_ms: 600_000,
-        topology: Some(Topology { epoch: 0, subtopologies: vec![part] }),
-        active_tasks: Some(Vec::new()),
-        standby_tasks: Some(Vec::new()),
-        warmup_tasks: Some(Vec::new()),
-        ..Default::default()
-    };
+    let part = Subtopology::default().with_subtopology_id(s("0")).with_source_topics(vec![s("t").into()]);
+    let mut request = StreamsGroupHeartbeatRequest::default()
+        .with_group_id(s("g").into())
+        .with_member_id(s("m"))
+        .with_rebalance_timeout_ms(600_000)
+        .with_topology(Some(Topology::default().with_subtopologies(vec![part])))
+        .with_active_tasks(Some(Vec::new()))
+        .with_standby_tasks(Some(Vec::new()))
+        .with_warmup_tasks(Some(Vec::new()));
     (request.member_epoch, request.topology) = (client.call(&request, 0).member_epoch, None);
     request
 }

@@ -10,8 +10,8 @@ use crate::node::transactions::Producer;
 use kafka_protocol::messages::{CreateAclsRequest, ShareGroupHeartbeatRequest};
 use ottla_metadata::acl::{Operation, Permission, ResourceType};
 use ottla_net::time::MovableClock;
-use ottla_protocol::generated::StreamsGroupHeartbeatRequest;
-use ottla_protocol::generated::streams_group_heartbeat_request::{Subtopology, TopicInfo, Topology};
+use ottla_protocol::messages::StreamsGroupHeartbeatRequest;
+use ottla_protocol::messages::streams_group_heartbeat_request::{Subtopology, TopicInfo, Topology};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -295,22 +295,18 @@ fn a_streams_group_has_a_lag_and_hides_its_members_from_users_who_may_not_descri
     (0..2).for_each(|partition| write(&mut admin, partition, [now_ms(); 10]));
     find_coordinator(&mut admin, "g");
     assert_eq!(commit(&mut admin, &commit_request("g", "t", "", -1, &[(0, 4)]), 9), [(0, 0)]);
-    let part = Subtopology {
-        subtopology_id: s("0"),
-        source_topics: vec![s("t"), s("u")],
-        state_changelog_topics: vec![TopicInfo { name: s("g-changelog"), ..Default::default() }],
-        ..Default::default()
-    };
-    let mut heartbeat = StreamsGroupHeartbeatRequest {
-        group_id: s("g"),
-        member_id: s("m"),
-        rebalance_timeout_ms: 600_000,
-        topology: Some(Topology { epoch: 0, subtopologies: vec![part] }),
-        active_tasks: Some(Vec::new()),
-        standby_tasks: Some(Vec::new()),
-        warmup_tasks: Some(Vec::new()),
-        ..Default::default()
-    };
+    let part = Subtopology::default()
+        .with_subtopology_id(s("0"))
+        .with_source_topics(vec![s("t").into(), s("u").into()])
+        .with_state_changelog_topics(vec![TopicInfo::default().with_name(s("g-changelog").into())]);
+    let mut heartbeat = StreamsGroupHeartbeatRequest::default()
+        .with_group_id(s("g").into())
+        .with_member_id(s("m"))
+        .with_rebalance_timeout_ms(600_000)
+        .with_topology(Some(Topology::default().with_subtopologies(vec![part])))
+        .with_active_tasks(Some(Vec::new()))
+        .with_standby_tasks(Some(Vec::new()))
+        .with_warmup_tasks(Some(Vec::new()));
     node.log_in("admin", "admin");
     wait_for("the tasks", || {
         let response = admin.call(&heartbeat, 0);

@@ -239,15 +239,16 @@ fn is_paused(node: &Controlled) -> bool {
 
 #[test]
 fn a_former_member_may_ask_for_offsets_while_a_reset_waits() {
-    use ottla_protocol::generated::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
+    use ottla_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
     let node = Controlled::with(&[]);
     let mut client = node.broker.connect();
     create(&mut client, "t", 1, &[]);
     find_coordinator(&mut client, "g");
     standing(&mut client, &joining("g", "m"));
     let member_id = Some(s("former"));
-    let group = OffsetFetchRequestGroup { group_id: s("g"), member_id, member_epoch: 5, ..Default::default() };
-    let request = OffsetFetchRequest { groups: vec![group], ..Default::default() };
+    let group =
+        OffsetFetchRequestGroup::default().with_group_id(s("g").into()).with_member_id(member_id).with_member_epoch(5);
+    let request = OffsetFetchRequest::default().with_groups(vec![group]);
     assert_eq!(client.call(&request, 9).groups[0].error_code, UNKNOWN_MEMBER_ID);
     let consumers = &node.broker.node().unwrap().node().testing.controls.as_ref().unwrap().consumers;
     consumers.pause(std::time::Duration::from_secs(3600));
@@ -256,12 +257,12 @@ fn a_former_member_may_ask_for_offsets_while_a_reset_waits() {
 
 /// The topic id, the offset and the error that OffsetFetch returns for partition 0.
 fn offset_by_id(client: &mut Client, group_id: &str, topic_id: Uuid) -> (Uuid, i64, i16) {
-    use ottla_protocol::generated::offset_fetch_request::{
+    use ottla_protocol::messages::offset_fetch_request::{
         OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
     };
-    let topic = OffsetFetchRequestTopics { topic_id, partition_indexes: vec![0], ..Default::default() };
-    let group = OffsetFetchRequestGroup { group_id: s(group_id), topics: Some(vec![topic]), ..Default::default() };
-    let response = client.call(&OffsetFetchRequest { groups: vec![group], ..Default::default() }, 10);
+    let topic = OffsetFetchRequestTopics::default().with_topic_id(topic_id).with_partition_indexes(vec![0]);
+    let group = OffsetFetchRequestGroup::default().with_group_id(s(group_id).into()).with_topics(Some(vec![topic]));
+    let response = client.call(&OffsetFetchRequest::default().with_groups(vec![group]), 10);
     let topic = &response.groups[0].topics[0];
     (topic.topic_id, topic.partitions[0].committed_offset, topic.partitions[0].error_code)
 }

@@ -9,7 +9,7 @@ use crate::node::followers::reassign;
 use crate::node::groups::{commit, commit_request};
 use crate::node::isolated_coordinator::{broker_options, committed};
 use kafka_protocol::messages::{EndTxnRequest, TransactionalId, UnregisterBrokerRequest};
-use ottla_protocol::generated::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestTopic};
+use ottla_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestTopic};
 
 const TOPICS: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
 const LOAD_IN_PROGRESS: i16 = 14;
@@ -52,9 +52,10 @@ impl Cluster {
 
     /// Returns the group's offset at broker 2, or `None` if that returns an error or disconnects.
     fn offset_at_old(&self) -> Option<i64> {
-        let topics = Some(vec![OffsetFetchRequestTopic { name: s("t"), partition_indexes: vec![0] }]);
+        let topics =
+            Some(vec![OffsetFetchRequestTopic::default().with_name(s("t").into()).with_partition_indexes(vec![0])]);
         let mut client = self.old.connect();
-        client.send(&OffsetFetchRequest { group_id: s("g"), topics, ..Default::default() }, 1);
+        client.send(&OffsetFetchRequest::default().with_group_id(s("g").into()).with_topics(topics), 1);
         let frame = client.receive_frame().ok()?;
         // Correlation id, one topic, one partition, and its index come before the offset. The error code is last.
         let at = 4 + 4 + 2 + "t".len() + 4 + 4;

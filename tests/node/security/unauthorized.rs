@@ -13,7 +13,6 @@ use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, Str
 use ottla_base::ids::{TRANSACTION_STATE_TOPIC, Uuid};
 use ottla_broker::apis::{APIS, by_key};
 use ottla_protocol::api::{Listener, PEER};
-use ottla_protocol::messages as newest;
 use ottla_registry::call::{Call, Sender};
 use ottla_registry::request::{Route, SEED_METHOD};
 use std::collections::{BTreeSet, HashSet};
@@ -687,14 +686,13 @@ fn groups(table: &mut Table, targets: &Targets) {
         message!(LeaveGroupRequest { group_id: group("g"), members: members })
     });
     let offset = |topic, index| commit_request("empty", topic, "", -1, &[(index, 2)]).topics.remove(0);
-    let request = |topics| newest::OffsetCommitRequest { topics, ..commit_request("empty", "", "", -1, &[]) };
+    let request = |topics| commit_request("empty", "", "", -1, &[]).with_topics(topics);
     table.list(9, PARTITION, INVALID_PARTITIONS, |entries| {
         request(each(entries, |(topic, index)| offset(topic, index)))
     });
     let (by_id, invalid_ids) = targets.partitions_by_id();
     table.list(10, by_id, &invalid_ids, |entries| {
-        use newest::offset_commit_request::OffsetCommitRequestTopic;
-        request(each(entries, |(topic_id, index)| OffsetCommitRequestTopic { topic_id, ..offset("", index) }))
+        request(each(entries, |(topic_id, index)| offset("", index).with_topic_id(topic_id)))
     });
     table.list(0, PARTITION, INVALID_PARTITIONS, |entries| {
         use offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
@@ -717,24 +715,24 @@ fn groups(table: &mut Table, targets: &Targets) {
         })
     });
     table.list(1, "changelog", &[INVALID_NAME, "__consumer_offsets"], |changelogs| {
-        use newest::streams_group_heartbeat_request::{Subtopology, TopicInfo, Topology};
+        use streams_group_heartbeat_request::{Subtopology, TopicInfo, Topology};
         let subtopology = message!(Subtopology {
             subtopology_id: s("0"),
-            source_topics: vec![s("t")],
-            state_changelog_topics: each(changelogs, |topic| message!(TopicInfo { name: s(topic) })),
+            source_topics: vec![name("t")],
+            state_changelog_topics: each(changelogs, |topic| message!(TopicInfo { name: name(topic) })),
         });
-        message!(newest::StreamsGroupHeartbeatRequest {
-            group_id: s("new"),
+        message!(StreamsGroupHeartbeatRequest {
+            group_id: group("new"),
             member_id: s("member"),
             rebalance_timeout_ms: TIMEOUT_MS,
-            topology: Some(Topology { epoch: 0, subtopologies: vec![subtopology] }),
+            topology: Some(message!(Topology { subtopologies: vec![subtopology] })),
             active_tasks: Some(Vec::new()),
             standby_tasks: Some(Vec::new()),
             warmup_tasks: Some(Vec::new()),
             process_id: Some(s("process")),
         })
     });
-    table.one(0, message!(newest::StreamsGroupTopologyDescriptionUpdateRequest { group_id: s("new") }));
+    table.one(0, message!(StreamsGroupTopologyDescriptionUpdateRequest { group_id: group("new") }));
 }
 
 fn share_groups(table: &mut Table, targets: &Targets) {
@@ -754,34 +752,44 @@ fn share_groups(table: &mut Table, targets: &Targets) {
     });
     let (by_id, invalid_ids) = targets.partitions_by_id();
     table.list(2, by_id, &invalid_ids, |entries| {
-        use newest::share_fetch_request::{FetchPartition, FetchTopic};
-        let topics = each(entries, |(topic_id, index)| FetchTopic {
-            topic_id,
-            partitions: vec![message!(FetchPartition { partition_index: index })],
+        use share_fetch_request::{FetchPartition, FetchTopic};
+        let topics = each(entries, |(topic_id, index)| {
+            message!(FetchTopic {
+                topic_id: topic_id,
+                partitions: vec![message!(FetchPartition { partition_index: index })],
+            })
         });
-        let (group_id, member_id) = (Some(s("share")), Some(s("m")));
-        newest::ShareFetchRequest { group_id, member_id, max_records: 1, topics, ..Default::default() }
+        message!(ShareFetchRequest {
+            group_id: Some(group("share")),
+            member_id: Some(s("m")),
+            max_records: 1,
+            topics: topics
+        })
     });
     table.list(2, by_id, &invalid_ids, |entries| {
-        use newest::share_acknowledge_request::{AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch};
+        use share_acknowledge_request::{AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch};
         let topics = each(entries, |(topic_id, partition_index)| {
-            let acknowledgement_batches = vec![message!(AcknowledgementBatch { acknowledge_types: vec![1] })];
-            AcknowledgeTopic {
-                topic_id,
-                partitions: vec![AcknowledgePartition { partition_index, acknowledgement_batches }],
-            }
+            let batches = vec![message!(AcknowledgementBatch { acknowledge_types: vec![1] })];
+            let partition = AcknowledgePartition::default()
+                .with_partition_index(partition_index)
+                .with_acknowledgement_batches(batches);
+            message!(AcknowledgeTopic { topic_id: topic_id, partitions: vec![partition] })
         });
-        let (group_id, member_id) = (Some(s("share")), Some(s("m")));
-        newest::ShareAcknowledgeRequest { group_id, member_id, share_session_epoch: 1, topics, is_renew_ack: false }
+        message!(ShareAcknowledgeRequest {
+            group_id: Some(group("share")),
+            member_id: Some(s("m")),
+            share_session_epoch: 1,
+            topics: topics
+        })
     });
     macro_rules! state_request {
         ($request:ident, $module:ident::$topic:ident) => {
             table.list(0, by_id, &invalid_ids, |entries| {
                 let topics = each(entries, |(id, index)| {
-                    let partition = message!(newest::$module::PartitionData { partition: index });
-                    message!(newest::$module::$topic { topic_id: id, partitions: vec![partition] })
+                    let partition = message!($module::PartitionData { partition: index });
+                    message!($module::$topic { topic_id: id, partitions: vec![partition] })
                 });
-                message!(newest::$request { group_id: s("share"), topics: topics })
+                message!($request { group_id: s("share"), topics: topics })
             })
         };
     }
@@ -825,21 +833,25 @@ fn transactions(table: &mut Table, targets: &Targets) {
     );
     table.one(5, message!(EndTxnRequest { transactional_id: id(), producer_id: producer }));
     table.list(2, PARTITION, INVALID_PARTITIONS, |entries| {
-        use newest::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
+        use write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
         let markers = each(entries, |(topic, index)| {
-            let topic = WritableTxnMarkerTopic { name: s(topic), partition_indexes: vec![index] };
-            message!(WritableTxnMarker { producer_id: producer.0, topics: vec![topic] })
+            let topic = message!(WritableTxnMarkerTopic { name: name(topic), partition_indexes: vec![index] });
+            message!(WritableTxnMarker { producer_id: producer, topics: vec![topic] })
         });
-        newest::WriteTxnMarkersRequest { markers }
+        message!(WriteTxnMarkersRequest { markers: markers })
     });
     let commit = |entries: Vec<(&str, Uuid, i32)>| {
-        use newest::txn_offset_commit_request::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic};
+        use txn_offset_commit_request::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic};
         let topics = each(entries, |(topic, topic_id, index)| {
             let partitions = vec![message!(TxnOffsetCommitRequestPartition { partition_index: index })];
-            TxnOffsetCommitRequestTopic { name: s(topic), topic_id, partitions }
+            message!(TxnOffsetCommitRequestTopic { name: name(topic), topic_id: topic_id, partitions: partitions })
         });
-        let (transactional_id, group_id, producer_id) = (s("x"), s("empty"), producer.0);
-        newest::TxnOffsetCommitRequest { transactional_id, group_id, producer_id, topics, ..Default::default() }
+        message!(TxnOffsetCommitRequest {
+            transactional_id: id(),
+            group_id: group("empty"),
+            producer_id: producer,
+            topics: topics
+        })
     };
     table.list(5, PARTITION, INVALID_PARTITIONS, |entries| {
         commit(each(entries, |(topic, index)| (topic, Uuid::nil(), index)))
@@ -944,12 +956,9 @@ fn cluster(table: &mut Table, targets: &Targets) {
         message!(UpdateFeaturesRequest { feature_updates: updates })
     });
     table.one(0, message!(UnregisterBrokerRequest { broker_id: BrokerId(1) }));
-    table.one(0, newest::UnregisterControllerRequest { controller_id: 1 });
+    table.one(0, message!(UnregisterControllerRequest { controller_id: 1 }));
     let cluster_id = || Some(targets.cluster_id.clone());
-    table.one(
-        1,
-        message!(newest::AddRaftVoterRequest { cluster_id: cluster_id(), voter_id: 2, timeout_ms: TIMEOUT_MS }),
-    );
+    table.one(1, message!(AddRaftVoterRequest { cluster_id: cluster_id(), voter_id: 2, timeout_ms: TIMEOUT_MS }));
     table.one(0, message!(RemoveRaftVoterRequest { cluster_id: cluster_id(), voter_id: 1 }));
     table.one(0, message!(UpdateRaftVoterRequest { cluster_id: cluster_id(), voter_id: 1 }));
 }

@@ -56,17 +56,17 @@ pub(super) fn http(file: &Path, request: &str, body: &str) -> Value {
 }
 
 fn committed(broker: &Broker) -> i64 {
-    let asked = OffsetFetchRequestGroup { group_id: s("g"), topics: None, ..Default::default() };
-    let response = broker.connect().call(&OffsetFetchRequest { groups: vec![asked], ..Default::default() }, 8);
+    let asked = OffsetFetchRequestGroup::default().with_group_id(s("g").into()).with_topics(None);
+    let response = broker.connect().call(&OffsetFetchRequest::default().with_groups(vec![asked]), 8);
     response.groups[0].topics[0].partitions[0].committed_offset
 }
 
 fn commit(broker: &Broker, committed_offset: i64) {
     let mut client = broker.connect();
     find_coordinator(&mut client, "g");
-    let partitions = vec![OffsetCommitRequestPartition { committed_offset, ..Default::default() }];
-    let topics = vec![OffsetCommitRequestTopic { name: s("t"), partitions, ..Default::default() }];
-    let response = client.call(&OffsetCommitRequest { group_id: s("g"), topics, ..Default::default() }, 8);
+    let partitions = vec![OffsetCommitRequestPartition::default().with_committed_offset(committed_offset)];
+    let topics = vec![OffsetCommitRequestTopic::default().with_name(s("t").into()).with_partitions(partitions)];
+    let response = client.call(&OffsetCommitRequest::default().with_group_id(s("g").into()).with_topics(topics), 8);
     assert_eq!(response.topics[0].partitions[0].error_code, 0);
 }
 

@@ -4,6 +4,7 @@
 //! Invariant: these requests have every permission. Callers authorize their user first, and filter the responses.
 
 pub(crate) mod ages;
+pub(crate) mod members;
 pub(crate) mod offsets;
 
 use crate::apis;

@@ -45,20 +45,25 @@ pub(crate) async fn of_partitions(
     for (name, partition_index) in BTreeSet::from_iter(partitions) {
         let Some(state) = image.topic(&name).and_then(|topic| topic.partition(partition_index)) else { continue };
         let topics = by_leader.entry(state.leader).or_default();
-        let asked = ListOffsetsPartition { partition_index, current_leader_epoch: -1, timestamp };
-        match topics.last_mut().filter(|topic| *topic.name == *name) {
+        let asked = ListOffsetsPartition::default().with_partition_index(partition_index).with_timestamp(timestamp);
+        match topics.last_mut().filter(|topic| topic.name.as_str() == &*name) {
             Some(topic) => topic.partitions.push(asked),
-            None => topics.push(ListOffsetsTopic { name: text(&name), partitions: vec![asked] }),
+            None => topics.push(ListOffsetsTopic::default().with_name(text(&name).into()).with_partitions(vec![asked])),
         }
     }
     let isolation_level = (spec == OffsetSpec::Stable).into();
     // A leader returns its log end offset only to brokers.
     let replica_id = if spec == OffsetSpec::LogEnd { node.id } else { -1 };
-    let request = |topics| ListOffsetsRequest { replica_id, isolation_level, topics, ..Default::default() };
+    let request = |topics| {
+        ListOffsetsRequest::default()
+            .with_replica_id(replica_id.into())
+            .with_isolation_level(isolation_level)
+            .with_topics(topics)
+    };
     let requests: Vec<_> = by_leader.into_iter().map(|(leader, topics)| (leader, request(topics))).collect();
     let mut found = BTreeMap::new();
     for topic in ask_each(node, requests, 7).await.into_iter().flatten().flat_map(|response| response.topics) {
-        let name = Arc::<str>::from(&*topic.name);
+        let name = Arc::<str>::from(topic.name.as_str());
         let results = topic.partitions.iter().filter(|it| it.error_code == 0);
         found.extend(results.map(|it| ((Arc::clone(&name), it.partition_index), it.offset)));
     }
@@ -117,10 +122,11 @@ pub(crate) async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<St
     for group in groups {
         let group_id = text(&group.name);
         if group.is_share() {
-            let asked = DescribeShareGroupOffsetsRequestGroup { group_id, topics: None };
+            let asked =
+                DescribeShareGroupOffsetsRequestGroup::default().with_group_id(group_id.into()).with_topics(None);
             shared.entry(group.coordinator).or_default().groups.push(asked);
         } else {
-            let asked = OffsetFetchRequestGroup { group_id, topics: None, ..Default::default() };
+            let asked = OffsetFetchRequestGroup::default().with_group_id(group_id.into()).with_topics(None);
             plain.entry(group.coordinator).or_default().groups.push(asked);
         }
     }
@@ -134,7 +140,7 @@ pub(crate) async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<St
     };
     for group in ask_each(node, plain, 8).await.into_iter().flatten().flat_map(|response| response.groups) {
         let positions = group.topics.iter().flat_map(|topic| {
-            let name = Arc::<str>::from(&*topic.name);
+            let name = Arc::<str>::from(topic.name.as_str());
             topic.partitions.iter().map(move |it| {
                 let partition = (Arc::clone(&name), it.partition_index);
                 let metadata = it.metadata.as_deref().unwrap_or("").to_owned();
@@ -145,7 +151,7 @@ pub(crate) async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<St
     }
     for group in ask_each(node, shared, 1).await.into_iter().flatten().flat_map(|response| response.groups) {
         let positions = group.topics.iter().flat_map(|topic| {
-            let name = Arc::<str>::from(&*topic.topic_name);
+            let name = Arc::<str>::from(topic.topic_name.as_str());
             topic.partitions.iter().map(move |it| {
                 let partition = (Arc::clone(&name), it.partition_index);
                 let lag = Some(it.lag).filter(|lag| *lag >= 0);

@@ -55,16 +55,14 @@ async fn commit_missing(
     let coordinator = coordinator.ok_or(KafkaError::CoordinatorNotAvailable)?;
     let committed = committed_partitions(node, coordinator, group, topic).await?;
     let missing = Vec::from_iter(offsets.iter().filter(|(index, _)| !committed.contains(index)).map(|(index, it)| {
-        OffsetCommitRequestPartition {
-            partition_index: *index,
-            committed_offset: it.offset,
-            committed_leader_epoch: -1,
-            committed_metadata: Some(text(&it.metadata)),
-        }
+        OffsetCommitRequestPartition::default()
+            .with_partition_index(*index)
+            .with_committed_offset(it.offset)
+            .with_committed_metadata(Some(text(&it.metadata)))
     }));
     for chunk in missing.chunks(OFFSETS_PER_REQUEST) {
-        let topic = OffsetCommitRequestTopic { name: text(topic), partitions: chunk.to_vec(), ..Default::default() };
-        let request = OffsetCommitRequest { group_id: text(group), topics: vec![topic], ..Default::default() };
+        let topic = OffsetCommitRequestTopic::default().with_name(text(topic).into()).with_partitions(chunk.to_vec());
+        let request = OffsetCommitRequest::default().with_group_id(text(group).into()).with_topics(vec![topic]);
         let response = ask(node, coordinator, &request, 8).await?;
         response.topics.iter().flat_map(|topic| &topic.partitions).try_for_each(|it| checked(it.error_code))?;
     }
@@ -77,8 +75,8 @@ async fn committed_partitions(
     group: &str,
     topic: &str,
 ) -> Result<BTreeSet<i32>, KafkaError> {
-    let asked = OffsetFetchRequestGroup { group_id: text(group), topics: None, ..Default::default() };
-    let response = ask(node, coordinator, &OffsetFetchRequest { groups: vec![asked], ..Default::default() }, 8).await?;
+    let asked = OffsetFetchRequestGroup::default().with_group_id(text(group).into()).with_topics(None);
+    let response = ask(node, coordinator, &OffsetFetchRequest::default().with_groups(vec![asked]), 8).await?;
     let found = response.groups.first().ok_or(KafkaError::UnknownServerError)?;
     checked(found.error_code)?;
     let partitions = found.topics.iter().filter(|it| &*it.name == topic).flat_map(|it| &it.partitions);

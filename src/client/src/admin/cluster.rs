@@ -77,7 +77,7 @@ impl Client {
     }
 
     pub async fn unregister_controller(&self, id: i32) -> Result<()> {
-        let request = |_| UnregisterControllerRequest { controller_id: id };
+        let request = |_| UnregisterControllerRequest::default().with_controller_id(id);
         let response =
             self.call("unregisterController", To::Any).send_with(&request, &|response| response.error_code).await?;
         Error::check(response.error_code, response.error_message.as_deref())

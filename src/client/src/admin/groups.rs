@@ -1,20 +1,17 @@
 //! Lists, describes and deletes groups (classic and KIP-848), and deletes their offsets.
 
+use super::member_description::{Assignment, MemberDescription};
 use super::{check_all, missing_result};
 use crate::call::MissingTopics;
 use crate::{Client, Error, Node, Result, To, TopicPartition, by_topic, text};
 use ottla_base::errors::codes;
-use ottla_protocol::messages::consumer_group_describe_response::Assignment;
 use ottla_protocol::messages::describe_groups_response::DescribedGroupMember;
 use ottla_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 use ottla_protocol::messages::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DeleteGroupsRequest, DeleteGroupsResponse,
     DescribeGroupsRequest, DescribeGroupsResponse, ListGroupsRequest, OffsetDeleteRequest,
 };
-use ottla_record::generated::consumer_protocol::ConsumerProtocolAssignment;
 use std::collections::BTreeMap;
-
-const TOPIC_LENGTH_MAX: usize = 249;
 
 /// A group in a ListGroups response. The type and state are empty if the broker is too old to report them.
 #[derive(Clone, Debug)]
@@ -46,20 +43,6 @@ pub struct GroupDescription {
     pub members: Vec<MemberDescription>,
     pub epoch: Option<i32>,
     pub target_epoch: Option<i32>,
-}
-
-#[derive(Clone, Debug, Default)]
-pub struct MemberDescription {
-    pub id: String,
-    /// The `group.instance.id`, which is empty unless the member is static.
-    pub instance_id: String,
-    pub client_id: String,
-    pub host: String,
-    pub assignment: Vec<TopicPartition>,
-    pub target_assignment: Vec<TopicPartition>,
-    pub epoch: Option<i32>,
-    /// Whether the member uses the KIP-848 protocol.
-    pub upgraded: Option<bool>,
 }
 
 impl Client {
@@ -120,21 +103,11 @@ impl Client {
             self.broker_call("describeConsumerGroups", To::Coordinator(group))?.send_with(&request, &code).await?;
         let described = response.groups.first().ok_or_else(missing_result)?;
         Error::check(described.error_code, described.error_message.as_deref())?;
-        let members = described.members.iter().map(|it| MemberDescription {
-            id: it.member_id.to_string(),
-            instance_id: it.instance_id.as_deref().unwrap_or_default().to_owned(),
-            client_id: it.client_id.to_string(),
-            host: it.client_host.to_string(),
-            assignment: partitions_of(&it.assignment),
-            target_assignment: partitions_of(&it.target_assignment),
-            epoch: Some(it.member_epoch),
-            upgraded: (it.member_type != -1).then_some(it.member_type == 1),
-        });
         Ok(GroupDescription {
             id: group.to_owned(),
             state: described.group_state.to_string(),
             assignor: described.assignor_name.to_string(),
-            members: members.collect(),
+            members: described.members.iter().map(MemberDescription::of_consumer).collect(),
             epoch: Some(described.group_epoch),
             target_epoch: Some(described.assignment_epoch),
             coordinator: self.coordinator(group).await?,
@@ -163,7 +136,7 @@ impl Client {
     }
 
     pub async fn delete_group(&self, group: &str) -> Result<()> {
-        let request = |_| DeleteGroupsRequest { groups_names: vec![text(group)] };
+        let request = |_| DeleteGroupsRequest::default().with_groups_names(vec![text(group).into()]);
         let code = |response: &DeleteGroupsResponse| response.results.first().map_or(codes::NONE, |it| it.error_code);
         let response =
             self.broker_call("deleteConsumerGroups", To::Coordinator(group))?.send_with(&request, &code).await?;
@@ -205,35 +178,6 @@ fn consumes(protocol_type: &str) -> bool {
     matches!(protocol_type, "" | "consumer")
 }
 
-/// Flattens the assignment of a member of a consumer group (KIP-848).
-pub fn partitions_of(assignment: &Assignment) -> Vec<TopicPartition> {
-    let topics = assignment.topic_partitions.iter();
-    topics
-        .flat_map(|topic| topic.partitions.iter().map(|index| TopicPartition::new(&topic.topic_name, *index)))
-        .collect()
-}
-
 fn classic_member(member: &DescribedGroupMember) -> Result<MemberDescription> {
-    Ok(MemberDescription {
-        id: member.member_id.to_string(),
-        instance_id: member.group_instance_id.as_deref().unwrap_or_default().to_owned(),
-        client_id: member.client_id.to_string(),
-        host: member.client_host.to_string(),
-        assignment: read_assignment(&member.member_assignment)?,
-        ..MemberDescription::default()
-    })
-}
-
-/// Decodes the assignment of a classic group's member, if its protocol type is `consumer`.
-pub fn read_assignment(bytes: &[u8]) -> Result<Vec<TopicPartition>> {
-    if bytes.is_empty() {
-        return Ok(Vec::new());
-    }
-    let assignment = ConsumerProtocolAssignment::decode_versioned(bytes);
-    let topics = assignment.map_err(|why| Error::malformed("an assignment", &why))?.assigned_partitions;
-    // The name is copied for each partition, so its length must be bounded.
-    if topics.iter().any(|it| it.topic.len() > TOPIC_LENGTH_MAX) {
-        return Err(Error::malformed("an assignment", &"a topic's name is too long"));
-    }
-    Ok(topics.iter().flat_map(|it| it.partitions.iter().map(|index| TopicPartition::new(&it.topic, *index))).collect())
+    Ok(MemberDescription::of_classic(member, Assignment::decode(&member.member_assignment)?))
 }

@@ -79,9 +79,13 @@ impl Client {
 fn request_for(partitions: Option<&[TopicPartition]>) -> DescribeLogDirsRequest {
     let topics = partitions.map(|partitions| {
         let topics = by_topic(partitions.iter().map(|it| (it, it.partition)));
-        topics.map(|(topic, partitions)| DescribableLogDirTopic { topic, partitions }).collect()
+        topics
+            .map(|(topic, partitions)| {
+                DescribableLogDirTopic::default().with_topic(topic.into()).with_partitions(partitions)
+            })
+            .collect()
     });
-    DescribeLogDirsRequest { topics }
+    DescribeLogDirsRequest::default().with_topics(topics)
 }
 
 fn log_dir(dir: &DescribeLogDirsResult) -> LogDir {

@@ -1,6 +1,6 @@
 //! Removes members from a consumer group without waiting for their sessions to time out (KIP-571).
 
-use super::groups::MemberDescription;
+use super::member_description::MemberDescription;
 use crate::{Client, Error, Result, To, text};
 use ottla_base::errors::codes;
 use ottla_protocol::messages::LeaveGroupRequest;

@@ -9,6 +9,7 @@ pub mod elections;
 pub mod features;
 pub mod groups;
 pub mod log_dirs;
+pub mod member_description;
 mod members;
 pub mod producers;
 pub mod quorum;

@@ -75,18 +75,17 @@ impl Client {
     /// Makes the partition leader write an abort marker, bypassing the transaction coordinator.
     pub async fn abort_transaction(&self, spec: &AbortSpec) -> Result<()> {
         let AbortSpec { ref partition, producer_id, producer_epoch, coordinator_epoch } = *spec;
-        let topic =
-            WritableTxnMarkerTopic { name: text(&partition.topic), partition_indexes: vec![partition.partition] };
-        let marker = WritableTxnMarker {
-            producer_id,
-            producer_epoch,
-            coordinator_epoch,
-            topics: vec![topic],
-            transaction_result: false,
+        let topic = WritableTxnMarkerTopic::default()
+            .with_name(text(&partition.topic).into())
+            .with_partition_indexes(vec![partition.partition]);
+        let marker = WritableTxnMarker::default()
+            .with_producer_id(producer_id.into())
+            .with_producer_epoch(producer_epoch)
+            .with_coordinator_epoch(coordinator_epoch)
+            .with_topics(vec![topic])
             // With transaction version 2, the marker would need a higher epoch than the producer's current one.
-            transaction_version: 0,
-        };
-        let request = WriteTxnMarkersRequest { markers: vec![marker] };
+            .with_transaction_version(0);
+        let request = WriteTxnMarkersRequest::default().with_markers(vec![marker]);
         let mut leaders = self.leaders("abortTransaction(api=METADATA)", vec![partition.clone()]);
         while let Some((call, _)) = leaders.next().await {
             if let Err(error) = call.send(&request).await.and_then(|response| self.check_marker(spec, &response)) {

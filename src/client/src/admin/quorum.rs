@@ -61,14 +61,17 @@ impl Client {
     }
 
     pub async fn add_voter(&self, id: i32, directory_id: Uuid, endpoints: &[VoterEndpoint]) -> Result<()> {
-        let listener = |it: &VoterEndpoint| Listener { name: text(&it.listener), host: text(&it.host), port: it.port };
-        let request = |_| AddRaftVoterRequest {
-            cluster_id: None,
-            timeout_ms: millis(self.limit(self.deadline())),
-            voter_id: id,
-            voter_directory_id: directory_id,
-            listeners: endpoints.iter().map(listener).collect(),
-            ack_when_committed: true,
+        let listener = |it: &VoterEndpoint| {
+            Listener::default().with_name(text(&it.listener)).with_host(text(&it.host)).with_port(it.port)
+        };
+        let request = |_| {
+            AddRaftVoterRequest::default()
+                .with_cluster_id(None)
+                .with_timeout_ms(millis(self.limit(self.deadline())))
+                .with_voter_id(id)
+                .with_voter_directory_id(directory_id)
+                .with_listeners(endpoints.iter().map(listener).collect())
+                .with_ack_when_committed(true)
         };
         let call = self.call("addRaftVoter", To::Any);
         let response = call.send_with(&request, &|response| controller_code(response.error_code)).await?;

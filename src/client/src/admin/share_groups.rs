@@ -1,6 +1,7 @@
 //! Share groups (KIP-932): describe, and list, alter and delete their offsets.
 
-use super::groups::{GroupDescription, MemberDescription};
+use super::groups::GroupDescription;
+use super::member_description::MemberDescription;
 use super::missing_result;
 use crate::{Client, Error, Result, To, TopicPartition, by_topic, text};
 use ottla_base::errors::codes;
@@ -9,7 +10,6 @@ use ottla_protocol::messages::alter_share_group_offsets_request::{
 };
 use ottla_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
 use ottla_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
-use ottla_protocol::messages::share_group_describe_response::Member;
 use ottla_protocol::messages::{
     AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest,
     DescribeShareGroupOffsetsResponse, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
@@ -37,7 +37,7 @@ impl Client {
             id: group.to_owned(),
             state: described.group_state.to_string(),
             assignor: described.assignor_name.to_string(),
-            members: described.members.iter().map(member).collect(),
+            members: described.members.iter().map(MemberDescription::of_share).collect(),
             epoch: Some(described.group_epoch),
             target_epoch: Some(described.assignment_epoch),
             coordinator: self.coordinator(group).await?,
@@ -61,8 +61,10 @@ impl Client {
 
     /// Returns the offset or the error of each of the group's partitions.
     pub async fn share_offset_results(&self, group: &str) -> Result<BTreeMap<TopicPartition, Result<ShareOffset>>> {
-        let request = |_| DescribeShareGroupOffsetsRequest {
-            groups: vec![DescribeShareGroupOffsetsRequestGroup { group_id: text(group), topics: None }],
+        let request = |_| {
+            DescribeShareGroupOffsetsRequest::default().with_groups(vec![
+                DescribeShareGroupOffsetsRequestGroup::default().with_group_id(text(group).into()).with_topics(None),
+            ])
         };
         let code = |response: &DescribeShareGroupOffsetsResponse| {
             response.groups.first().map_or(codes::NONE, |it| it.error_code)
@@ -140,19 +142,5 @@ impl Client {
             };
         }
         Ok(failures)
-    }
-}
-
-fn member(member: &Member) -> MemberDescription {
-    let topics = member.assignment.topic_partitions.iter();
-    let partitions =
-        topics.flat_map(|topic| topic.partitions.iter().map(|index| TopicPartition::new(&topic.topic_name, *index)));
-    MemberDescription {
-        id: member.member_id.to_string(),
-        client_id: member.client_id.to_string(),
-        host: member.client_host.to_string(),
-        assignment: partitions.collect(),
-        epoch: Some(member.member_epoch),
-        ..MemberDescription::default()
     }
 }

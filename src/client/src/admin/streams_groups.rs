@@ -24,10 +24,10 @@ pub struct StreamsGroupDescription {
 
 impl Client {
     pub async fn describe_streams_group(&self, group: &str, nodes: TopologyNodes) -> Result<StreamsGroupDescription> {
-        let request = |_| StreamsGroupDescribeRequest {
-            group_ids: vec![text(group)],
-            include_authorized_operations: false,
-            include_topology_description: nodes == TopologyNodes::With,
+        let request = |_| {
+            StreamsGroupDescribeRequest::default()
+                .with_group_ids(vec![text(group).into()])
+                .with_include_topology_description(nodes == TopologyNodes::With)
         };
         let code =
             |response: &StreamsGroupDescribeResponse| response.groups.first().map_or(codes::NONE, |it| it.error_code);

@@ -210,31 +210,32 @@ impl MockCluster {
     fn list_offsets(&self, received: &Received) -> ListOffsetsResponse {
         let partitions = received.request::<ListOffsetsRequest>().topics.remove(0).partitions.into_iter().map(|it| {
             let (partition_index, error_code) = (it.partition_index, self.code(received, it.partition_index));
-            ListOffsetsPartitionResponse { partition_index, error_code, offset: 0, ..Default::default() }
+            ListOffsetsPartitionResponse::default()
+                .with_partition_index(partition_index)
+                .with_error_code(error_code)
+                .with_offset(0)
         });
-        ListOffsetsResponse {
-            throttle_time_ms: 0,
-            topics: vec![ListOffsetsTopicResponse { name: text("t"), partitions: partitions.collect() }],
-        }
+        ListOffsetsResponse::default().with_topics(vec![
+            ListOffsetsTopicResponse::default().with_name(text("t").into()).with_partitions(partitions.collect()),
+        ])
     }
 
     fn committed(&self) -> OffsetFetchResponse {
-        let partitions = self.partitions.iter().zip(0..).map(|(it, partition_index)| OffsetFetchResponsePartition {
-            partition_index,
-            committed_offset: it.committed.unwrap_or(-1),
-            ..Default::default()
+        let partitions = self.partitions.iter().zip(0..).map(|(it, partition_index)| {
+            OffsetFetchResponsePartition::default()
+                .with_partition_index(partition_index)
+                .with_committed_offset(it.committed.unwrap_or(-1))
         });
-        OffsetFetchResponse {
-            topics: vec![OffsetFetchResponseTopic { name: text("t"), partitions: partitions.collect() }],
-            ..Default::default()
-        }
+        OffsetFetchResponse::default().with_topics(vec![
+            OffsetFetchResponseTopic::default().with_name(text("t").into()).with_partitions(partitions.collect()),
+        ])
     }
 }
 
 pub(super) fn api_versions(max: fn(&Api) -> i16) -> ApiVersionsResponse {
     let api_keys =
-        APIS.iter().map(|api| ApiVersion { api_key: api.key, min_version: 0, max_version: max(api) }).collect();
-    ApiVersionsResponse { api_keys, ..Default::default() }
+        APIS.iter().map(|api| ApiVersion::default().with_api_key(api.key).with_max_version(max(api))).collect();
+    ApiVersionsResponse::default().with_api_keys(api_keys)
 }
 
 /// Builds a response that makes the caller the only member, with the id `me`.

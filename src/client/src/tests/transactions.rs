@@ -25,9 +25,13 @@ async fn brokers(level: i16, mut leader: impl FnMut(&Received, &mut MockCluster)
         match received.api {
             "ApiVersions" => {
                 let name = text("transaction.version");
-                let finalized_features =
-                    vec![FinalizedFeatureKey { name, min_version_level: level, max_version_level: level }];
-                received.reply(ApiVersionsResponse { finalized_features, ..api_versions(|api| api.max_version) })
+                let finalized_features = vec![
+                    FinalizedFeatureKey::default()
+                        .with_name(name)
+                        .with_min_version_level(level)
+                        .with_max_version_level(level),
+                ];
+                received.reply(api_versions(|api| api.max_version).with_finalized_features(finalized_features))
             }
             "AddPartitionsToTxn" => {
                 let topic = received.request::<AddPartitionsToTxnRequest>().v3_and_below_topics.remove(0);

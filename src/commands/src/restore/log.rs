@@ -127,9 +127,9 @@ impl<'a> Log<'a> {
 
     /// The high watermark would hide a batch that waits for the followers.
     async fn log_end_offset(&self, partition: usize) -> ottla_client::Result<i64> {
-        let asked = ListOffsetsPartition { partition_index: partition as i32, timestamp: LATEST, ..Default::default() };
-        let topics = vec![ListOffsetsTopic { name: text(self.topic), partitions: vec![asked] }];
-        let request = ListOffsetsRequest { replica_id: DEBUGGING_REPLICA, topics, ..Default::default() };
+        let asked = ListOffsetsPartition::default().with_partition_index(partition as i32).with_timestamp(LATEST);
+        let topics = vec![ListOffsetsTopic::default().with_name(text(self.topic).into()).with_partitions(vec![asked])];
+        let request = ListOffsetsRequest::default().with_replica_id(DEBUGGING_REPLICA.into()).with_topics(topics);
         let call = self.client.call("listOffsets", To::Node(self.leader(partition).await?));
         let response = call.once().send(&request).await?;
         let result = response.topics.first().and_then(|it| it.partitions.first()).ok_or_else(no_result)?;

@@ -7,7 +7,7 @@
 mod offsets;
 
 use ottla_base::errors::codes;
-use ottla_client::admin::groups::MemberDescription;
+use ottla_client::admin::member_description::MemberDescription;
 use ottla_client::{Client, TopicPartition};
 
 use crate::failure::{Exception, Failure, Outcome, catch, executed};
@@ -91,7 +91,7 @@ fn described(member: &MemberDescription) -> String {
         format!("(topicPartitions={})", jdk::join(jdk::hash_set(partitions.to_vec()), ","))
     };
     let target = match member.epoch {
-        Some(_) => format!("Optional[{}]", assigned(&member.target_assignment)),
+        Some(_) => format!("Optional[{}]", assigned(&member.target_assignment.partitions())),
         None => "Optional.empty".to_owned(),
     };
     format!(
@@ -101,7 +101,7 @@ fn described(member: &MemberDescription) -> String {
         if member.instance_id.is_empty() { "null" } else { &member.instance_id },
         member.client_id,
         member.host,
-        assigned(&member.assignment),
+        assigned(&member.assignment.partitions()),
         member.epoch.map_or("null".to_owned(), |epoch| epoch.to_string()),
         member.upgraded.map_or("null".to_owned(), |upgraded| upgraded.to_string()),
     )

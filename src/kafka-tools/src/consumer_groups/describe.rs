@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use ottla_client::admin::groups::{GroupDescription, MemberDescription};
+use ottla_client::admin::groups::GroupDescription;
+use ottla_client::admin::member_description::MemberDescription;
 use ottla_client::{Client, Error, Node, TopicPartition};
 
 use crate::failure::{Outcome, executed, rethrown};
@@ -52,11 +53,11 @@ fn remark_on_state(GroupDescription { id, state, .. }: &GroupDescription) -> Out
 async fn offsets(client: &Client, group: &GroupDescription, options: &Options) -> Outcome<Option<String>> {
     let committed = client.committed_offsets(&group.id, None).await.map_err(rethrown)?;
     let owned = with_owners(group, committed.keys().collect());
-    let mut led: Vec<_> = owned.iter().map(|(partition, _)| (*partition).clone()).collect();
+    let mut led: Vec<_> = owned.iter().map(|(partition, _)| partition.clone()).collect();
     let leaders = leaders(client, &led).await?;
     led.retain(|partition| matches!(leaders.get(partition), Some(Some(_))));
     let ends = offsets_at(client, &led, LATEST).await?;
-    let rows = owned.iter().map(|&(partition, owner)| {
+    let rows = owned.iter().map(|&(ref partition, owner)| {
         let (committed, end) = (committed.get(partition), ends.get(partition));
         vec![
             group.id.clone(),
@@ -89,18 +90,18 @@ async fn offsets(client: &Client, group: &GroupDescription, options: &Options) -
 /// Pairs partitions with their members, largest assignment first. Unassigned partitions with an offset come last.
 fn with_owners<'a>(
     group: &'a GroupDescription,
-    mut committed: BTreeSet<&'a TopicPartition>,
-) -> Vec<(&'a TopicPartition, Option<&'a MemberDescription>)> {
+    mut committed: BTreeSet<&TopicPartition>,
+) -> Vec<(TopicPartition, Option<&'a MemberDescription>)> {
     let mut members: Vec<_> = group.members.iter().collect();
-    members.sort_by_cached_key(|member| std::cmp::Reverse(member.assignment.len()));
+    members.sort_by_cached_key(|member| std::cmp::Reverse(member.assignment.partition_count()));
     let mut owned = Vec::new();
     for member in members {
-        for partition in BTreeSet::from_iter(&member.assignment) {
-            committed.remove(partition);
+        for partition in BTreeSet::from_iter(member.assignment.partitions()) {
+            committed.remove(&partition);
             owned.push((partition, Some(member)));
         }
     }
-    owned.extend(committed.into_iter().map(|partition| (partition, None)));
+    owned.extend(committed.into_iter().map(|partition| (partition.clone(), None)));
     owned
 }
 
@@ -128,11 +129,11 @@ fn members(group: &GroupDescription, options: &Options) -> String {
             member.instance_id.clone(),
             member.host.clone(),
             member.client_id.clone(),
-            member.assignment.len().to_string(),
+            member.assignment.partition_count().to_string(),
             cell(member.epoch),
-            cell(assignment(&member.assignment)),
+            cell(assignment(&member.assignment.partitions())),
             cell(group.target_epoch),
-            cell(assignment(&member.target_assignment)),
+            cell(assignment(&member.target_assignment.partitions())),
             cell(member.upgraded),
         ]
     });

@@ -83,9 +83,9 @@ fn members(group: &GroupDescription, options: &Options) -> String {
             member.id.clone(),
             member.host.clone(),
             member.client_id.clone(),
-            member.assignment.len().to_string(),
+            member.assignment.partition_count().to_string(),
             cell(member.epoch),
-            assignment(&member.assignment).unwrap_or_default(),
+            assignment(&member.assignment.partitions()).unwrap_or_default(),
         ]
     });
     table(&columns, &Vec::from_iter(rows))

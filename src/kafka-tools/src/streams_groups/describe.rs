@@ -44,6 +44,7 @@ pub(super) async fn print(client: &Client, options: &Options, ids: Vec<String>) 
 }
 
 fn remark_on_state(DescribedGroup { group_id, group_state, .. }: &DescribedGroup) {
+    let group_id = group_id.as_str();
     match group_state.as_str() {
         "Dead" => print_error(format_args!("Streams group '{group_id}' does not exist.")),
         "Empty" => print_error(format_args!("Streams group '{group_id}' has no active members.")),
@@ -130,7 +131,7 @@ fn members(
 }
 
 /// Formats tasks as `ACTIVE: 0:[0,1]; 1:[0]; STANDBY: 1:[1]; `, with `prefix` before each role.
-fn tasks(Assignment { active_tasks, standby_tasks, warmup_tasks }: &Assignment, prefix: &str) -> String {
+fn tasks(Assignment { active_tasks, standby_tasks, warmup_tasks, .. }: &Assignment, prefix: &str) -> String {
     let roles = [("ACTIVE", active_tasks), ("STANDBY", standby_tasks), ("WARMUP", warmup_tasks)];
     let roles = roles.into_iter().filter(|(_, tasks)| !tasks.is_empty()).map(|(role, tasks)| {
         let tasks = tasks.iter().map(|it| format!("{}:[{}]; ", it.subtopology_id, jdk::join(&it.partitions, ",")));

@@ -62,17 +62,18 @@ mod tests {
 
     #[test]
     fn input_topics_and_topics_with_foreign_names_are_not_internal() {
-        let topics = |names: &[&str]| {
-            Vec::from_iter(names.iter().map(|name| TopicInfo { name: text(name), ..TopicInfo::default() }))
-        };
+        let topics =
+            |names: &[&str]| Vec::from_iter(names.iter().map(|name| TopicInfo::default().with_name(text(name).into())));
         let of_join = "app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic";
         let subtopologies = [
-            Subtopology { source_topics: vec![text("app-input-changelog")], ..Subtopology::default() },
-            Subtopology {
-                repartition_source_topics: topics(&["app-key-repartition", of_join, "app-14-topic"]),
-                state_changelog_topics: topics(&["app-input-changelog", "apple-changelog", "app-store-changelog"]),
-                ..Subtopology::default()
-            },
+            Subtopology::default().with_source_topics(vec![text("app-input-changelog").into()]),
+            Subtopology::default()
+                .with_repartition_source_topics(topics(&["app-key-repartition", of_join, "app-14-topic"]))
+                .with_state_changelog_topics(topics(&[
+                    "app-input-changelog",
+                    "apple-changelog",
+                    "app-store-changelog",
+                ])),
         ];
         assert_eq!(of_group("app", &subtopologies), ["app-key-repartition", of_join, "app-store-changelog"]);
     }

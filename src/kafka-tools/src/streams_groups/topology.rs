@@ -48,7 +48,7 @@ pub(super) fn text(group: &DescribedGroup) -> Result<String, TopologyError> {
 }
 
 fn of_topology(
-    TopologyDescription { subtopologies, global_stores }: &TopologyDescription,
+    TopologyDescription { subtopologies, global_stores, .. }: &TopologyDescription,
 ) -> Result<String, TopologyError> {
     let parts = subtopologies.iter().map(|it| (it.subtopology_id.to_string(), Vec::from_iter(&it.nodes)));
     let stores = global_stores.iter().zip(subtopologies.len()..).map(|(it, number)| {
@@ -67,9 +67,15 @@ fn of_node(node: &Node, all: &[&Node]) -> Result<String, TopologyError> {
     let before = arrow("<--", all.iter().filter(|it| it.successors.contains(name)).map(|it| &it.name));
     let after = arrow("-->", &node.successors);
     Ok(match node.node_type {
-        SOURCE => format!("    Source: {name} (topics: {})\n{after}", jdk::list(sorted(&node.source_topics))),
+        SOURCE => format!(
+            "    Source: {name} (topics: {})\n{after}",
+            jdk::list(sorted(node.source_topics.iter().map(|topic| &topic.0)))
+        ),
         PROCESSOR => format!("    Processor: {name} (stores: {})\n{after}{before}", jdk::list(sorted(&node.stores))),
-        SINK => format!("    Sink: {name} (topic: {})\n{before}", node.sink_topic.as_deref().unwrap_or("null")),
+        SINK => format!(
+            "    Sink: {name} (topic: {})\n{before}",
+            node.sink_topic.as_ref().map_or("null", |topic| topic.as_str())
+        ),
         other => return Err(TopologyError::UnknownNodeType(other)),
     })
 }
@@ -94,14 +100,13 @@ mod tests {
     /// Builds a topology node. `uses` has the names of its topics or state stores.
     fn node(node_type: i8, name: &str, uses: &[&str], successors: &[&str]) -> Node {
         let texts = |names: &[&str]| Vec::from_iter(names.iter().copied().map(ottla_client::text));
-        Node {
-            name: ottla_client::text(name),
-            node_type,
-            source_topics: texts(uses),
-            sink_topic: texts(uses).pop(),
-            stores: texts(uses),
-            successors: texts(successors),
-        }
+        Node::default()
+            .with_name(ottla_client::text(name))
+            .with_node_type(node_type)
+            .with_source_topics(texts(uses).into_iter().map(Into::into).collect())
+            .with_sink_topic(texts(uses).pop().map(Into::into))
+            .with_stores(texts(uses))
+            .with_successors(texts(successors))
     }
 
     #[test]
@@ -112,15 +117,18 @@ mod tests {
             node(SINK, "write", &["out"], &[]),
         ];
         let (source, processor) = (node(SOURCE, "load", &["rates"], &["keep"]), node(PROCESSOR, "keep", &[], &[]));
-        let topology = TopologyDescription {
-            subtopologies: vec![TopologyDescriptionSubtopology { subtopology_id: ottla_client::text("0"), nodes }],
-            global_stores: vec![TopologyDescriptionGlobalStore { source, processor }],
-        };
-        let group = DescribedGroup {
-            topology_description: Some(topology),
-            topology_description_status: AVAILABLE,
-            ..DescribedGroup::default()
-        };
+        let topology = TopologyDescription::default()
+            .with_subtopologies(vec![
+                TopologyDescriptionSubtopology::default()
+                    .with_subtopology_id(ottla_client::text("0"))
+                    .with_nodes(nodes),
+            ])
+            .with_global_stores(vec![
+                TopologyDescriptionGlobalStore::default().with_source(source).with_processor(processor),
+            ]);
+        let group = DescribedGroup::default()
+            .with_topology_description(Some(topology))
+            .with_topology_description_status(AVAILABLE);
         let expected = "Topologies:
    Sub-topology: 0
     Source: read (topics: [a, b])

@@ -321,29 +321,4 @@ macro_rules! crate_structs {
     }};
 }
 
-/// Calls `$f!(Request, Response)` for each API whose codecs are generated.
-macro_rules! typed_messages {
-    ($f:ident) => {{
-        $f!(ListOffsetsRequest, ListOffsetsResponse);
-        $f!(OffsetCommitRequest, OffsetCommitResponse);
-        $f!(OffsetFetchRequest, OffsetFetchResponse);
-        $f!(WriteTxnMarkersRequest, WriteTxnMarkersResponse);
-        $f!(DescribeLogDirsRequest, DescribeLogDirsResponse);
-        $f!(BrokerHeartbeatRequest, BrokerHeartbeatResponse);
-        $f!(ShareFetchRequest, ShareFetchResponse);
-        $f!(ShareAcknowledgeRequest, ShareAcknowledgeResponse);
-        $f!(AddRaftVoterRequest, AddRaftVoterResponse);
-        $f!(WriteShareGroupStateRequest, WriteShareGroupStateResponse);
-        $f!(ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse);
-        $f!(DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse);
-        $f!(StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse);
-        $f!(StreamsGroupDescribeRequest, StreamsGroupDescribeResponse);
-        $f!(ApiVersionsRequest, ApiVersionsResponse);
-        $f!(DeleteGroupsRequest, DeleteGroupsResponse);
-        $f!(TxnOffsetCommitRequest, TxnOffsetCommitResponse);
-        $f!(StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse);
-        $f!(UnregisterControllerRequest, UnregisterControllerResponse);
-    }};
-}
-
-pub(crate) use {crate_requests, crate_structs, typed_messages};
+pub(crate) use {crate_requests, crate_structs};

@@ -26,5 +26,5 @@ async fn handle(context: RequestContext, request: AddRaftVoterRequest) -> AddRaf
         ack_when_committed: request.ack_when_committed,
     };
     let error = change_voters(&context, VoterRequest::Add(asked)).await;
-    AddRaftVoterResponse { throttle_time_ms: 0, error_code: error.error.code(), error_message: error.message.map(text) }
+    AddRaftVoterResponse::default().with_error_code(error.error.code()).with_error_message(error.message.map(text))
 }

@@ -25,7 +25,7 @@ typed_api!("ApiVersions", 0..=5, ApiVersionsRequest, handle; everybody);
 async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVersionsResponse {
     let node = context.node();
     let version = context.version();
-    let rejected = |error: KafkaError| ApiVersionsResponse { error_code: error.code(), ..Default::default() };
+    let rejected = |error: KafkaError| ApiVersionsResponse::default().with_error_code(error.code());
     if version >= 3 {
         let name = request.client_software_name.as_str();
         let software_version = request.client_software_version.as_str();
@@ -53,13 +53,14 @@ async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVers
     let served = context.connection.apis.iter().filter(|api| api.is_served_on(listener));
     let advertised = served.filter_map(|api| {
         let (min_version, max_version) = api.advertised(release)?;
-        let ours = ApiVersion { api_key: api.key, min_version, max_version };
+        let ours =
+            ApiVersion::default().with_api_key(api.key).with_min_version(min_version).with_max_version(max_version);
         match &of_kafka {
             Some(theirs) if api.is_forwardable() => common_versions(&ours, theirs),
             _ => Some(ours),
         }
     });
-    let mut response = ApiVersionsResponse { api_keys: advertised.collect(), ..Default::default() };
+    let mut response = ApiVersionsResponse::default().with_api_keys(advertised.collect());
     if version >= 3 {
         let image = node.metadata.image();
         let of_release =
@@ -68,10 +69,11 @@ async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVers
             .map_or_else(supported_features, |release| release.supported.iter().map(of_release).collect())
             .into_iter()
             .filter(|(_, range)| version >= 4 || range.min > 0)
-            .map(|(name, range)| SupportedFeatureKey {
-                name: text(name),
-                min_version: range.min,
-                max_version: range.max,
+            .map(|(name, range)| {
+                SupportedFeatureKey::default()
+                    .with_name(text(name))
+                    .with_min_version(range.min)
+                    .with_max_version(range.max)
             })
             .collect();
         // A new coordinator relies on this to know that the node has acted on a change (`shards::runtime::handover`).
@@ -83,10 +85,11 @@ async fn handle(context: RequestContext, request: ApiVersionsRequest) -> ApiVers
                 (name, release.map_or(level, |release| level.min(as_version::finalized(release, name))))
             })
             .filter(|(_, level)| *level > 0)
-            .map(|(name, level)| FinalizedFeatureKey {
-                name: text(name),
-                max_version_level: level,
-                min_version_level: level,
+            .map(|(name, level)| {
+                FinalizedFeatureKey::default()
+                    .with_name(text(name))
+                    .with_max_version_level(level)
+                    .with_min_version_level(level)
             })
             .collect();
     }
@@ -97,7 +100,9 @@ fn common_versions(ours: &ApiVersion, theirs: &[ApiVersion]) -> Option<ApiVersio
     let theirs = theirs.iter().find(|api| api.api_key == ours.api_key)?;
     let min_version = ours.min_version.max(theirs.min_version);
     let max_version = ours.max_version.min(theirs.max_version);
-    (min_version <= max_version).then_some(ApiVersion { api_key: ours.api_key, min_version, max_version })
+    (min_version <= max_version).then_some(
+        ApiVersion::default().with_api_key(ours.api_key).with_min_version(min_version).with_max_version(max_version),
+    )
 }
 
 /// Whether `text` matches `[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?`

@@ -14,7 +14,7 @@ const TIMEOUT_MS: i32 = 4_000;
 
 async fn handle(context: RequestContext, request: BrokerHeartbeatRequest) -> BrokerHeartbeatResponse {
     let asked = Request::BrokerHeartbeat(BrokerHeartbeat {
-        broker_id: request.broker_id,
+        broker_id: request.broker_id.0,
         broker_epoch: request.broker_epoch,
         current_metadata_offset: request.current_metadata_offset,
         want_fence: request.want_fence,

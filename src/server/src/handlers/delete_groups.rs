@@ -60,7 +60,7 @@ async fn delete(context: &RequestContext, ids: &[&str]) -> Vec<DeletableGroupRes
             Ok(_) => KafkaError::UnknownServerError,
             Err(error) => error,
         };
-        results.push(DeletableGroupResult { group_id: text(*id), error_code: error.code(), error_message: None });
+        results.push(DeletableGroupResult::default().with_group_id(text(*id).into()).with_error_code(error.code()));
     }
     results
 }

@@ -25,10 +25,8 @@ typed_api!("DescribeLogDirs", 1..=5, DescribeLogDirsRequest, handle; Describe Cl
 async fn handle(context: RequestContext, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
     // Querying a volume's free space may block.
     let described = tokio::task::spawn_blocking(move || describe(&context, &request)).await;
-    described.unwrap_or_else(|_| DescribeLogDirsResponse {
-        error_code: KafkaError::UnknownServerError.code(),
-        ..DescribeLogDirsResponse::default()
-    })
+    described
+        .unwrap_or_else(|_| DescribeLogDirsResponse::default().with_error_code(KafkaError::UnknownServerError.code()))
 }
 
 fn describe(context: &RequestContext, request: &DescribeLogDirsRequest) -> DescribeLogDirsResponse {
@@ -53,12 +51,13 @@ fn describe(context: &RequestContext, request: &DescribeLogDirsRequest) -> Descr
         if is_asked(&future.topic, future.index)
             && let Some(topics) = topics.get_mut(future.directory)
         {
-            topics.entry(future.topic).or_default().push(DescribeLogDirsPartition {
-                partition_index: future.index,
-                partition_size: i64::try_from(future.size).unwrap_or(i64::MAX),
-                offset_lag: future.offset_lag,
-                is_future_key: true,
-            });
+            topics.entry(future.topic).or_default().push(
+                DescribeLogDirsPartition::default()
+                    .with_partition_index(future.index)
+                    .with_partition_size(i64::try_from(future.size).unwrap_or(i64::MAX))
+                    .with_offset_lag(future.offset_lag)
+                    .with_is_future_key(true),
+            );
         }
     }
     let reports_cordoned = context
@@ -71,7 +70,7 @@ fn describe(context: &RequestContext, request: &DescribeLogDirsRequest) -> Descr
         let path = dirs.path(index);
         // Report the absolute path, which is what AlterReplicaLogDirs expects.
         let name = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-        let mut out = DescribeLogDirsResult { log_dir: text(name.to_string_lossy()), ..Default::default() };
+        let mut out = DescribeLogDirsResult::default().with_log_dir(text(name.to_string_lossy()));
         let space = match (dirs.is_offline(index), context.version()) {
             (true, _) => None,
             (false, ..4) => Some((out.total_bytes, out.usable_bytes)),
@@ -86,23 +85,21 @@ fn describe(context: &RequestContext, request: &DescribeLogDirsRequest) -> Descr
         out.is_cordoned = reports_cordoned && dirs.is_cordoned(index);
         let topics = topics.into_iter().map(|(name, mut partitions)| {
             partitions.sort_by_key(|p| p.partition_index);
-            DescribeLogDirsTopic { name: text(&*name), partitions }
+            DescribeLogDirsTopic::default().with_name(text(&*name).into()).with_partitions(partitions)
         });
         out.topics = topics.collect();
         order::scatter(&mut out.topics, |topic| &topic.name);
         out
     });
-    DescribeLogDirsResponse { results: results.collect(), ..Default::default() }
+    DescribeLogDirsResponse::default().with_results(results.collect())
 }
 
 fn partition(replica: &Replica) -> DescribeLogDirsPartition {
     let log = &replica.view().log;
-    DescribeLogDirsPartition {
-        partition_index: replica.index,
-        partition_size: i64::try_from(log.size()).unwrap_or(i64::MAX),
-        offset_lag: (log.high_watermark - log.log_end_offset).max(0),
-        is_future_key: false,
-    }
+    DescribeLogDirsPartition::default()
+        .with_partition_index(replica.index)
+        .with_partition_size(i64::try_from(log.size()).unwrap_or(i64::MAX))
+        .with_offset_lag((log.high_watermark - log.log_end_offset).max(0))
 }
 
 /// Returns the total and the usable bytes of the volume, or `None` if the query fails.

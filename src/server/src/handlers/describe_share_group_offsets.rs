@@ -33,7 +33,7 @@ async fn handle(
     let mut response = DescribeShareGroupOffsetsResponse::default();
     let mut budget = ResponseBudget::new(&context);
     for asked in &request.groups {
-        let mut group = Group { group_id: text(asked.group_id.to_string()), ..Group::default() };
+        let mut group = Group::default().with_group_id(text(asked.group_id.to_string()).into());
         match describe(&context, asked, &mut budget).await {
             Ok(topics) => group.topics = topics,
             Err(failure) => {
@@ -71,9 +71,11 @@ async fn describe(
         if !budget.is_left().await {
             return Err(ApiError::new(KafkaError::InvalidRequest, RESPONSE_TOO_LARGE));
         }
-        let without = |partition_index| Partition { partition_index, start_offset: -1, ..Partition::default() };
+        let without =
+            |partition_index| Partition::default().with_partition_index(partition_index).with_start_offset(-1);
         let partitions = partitions.into_iter().map(without).collect();
-        let mut topic = Topic { topic_name: text(name), topic_id: ZERO_UUID, partitions };
+        let mut topic =
+            Topic::default().with_topic_name(text(name).into()).with_topic_id(ZERO_UUID).with_partitions(partitions);
         match context.authorize(Operation::Describe, Resource::Topic(&topic.topic_name)) {
             Err(_) if asked.topics.is_none() => {}
             Err(error) => {
@@ -119,7 +121,7 @@ async fn with_offsets(context: &RequestContext, group_id: &str, topic_id: Uuid, 
             _ => {}
         }
     }
-    Topic { topic_id, ..topic }
+    topic.with_topic_id(topic_id)
 }
 
 fn fail(partition: &mut Partition, error: KafkaError) {

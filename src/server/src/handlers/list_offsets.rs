@@ -86,7 +86,9 @@ async fn handle(context: RequestContext, request: ListOffsetsRequest) -> ListOff
                 };
             partitions.push(partition_response(p.partition_index, found));
         }
-        response.topics.push(ListOffsetsTopicResponse { name: topic.name.clone(), partitions });
+        response
+            .topics
+            .push(ListOffsetsTopicResponse::default().with_name(topic.name.clone()).with_partitions(partitions));
     }
     if !searches.is_empty() {
         // The future is boxed, so that it does not enlarge that of every ListOffsets.
@@ -200,7 +202,7 @@ fn is_limited(record_bytes_max: i32) -> bool {
 }
 
 fn partition_response(index: i32, found: Result<Found, KafkaError>) -> ListOffsetsPartitionResponse {
-    let mut out = ListOffsetsPartitionResponse { partition_index: index, ..ListOffsetsPartitionResponse::default() };
+    let mut out = ListOffsetsPartitionResponse::default().with_partition_index(index);
     match found {
         Err(error) => out.error_code = error.code(),
         Ok(None) => {}
@@ -259,7 +261,7 @@ fn look_up(
     let view = replica.view();
     let only_from_leader = request.replica_id != DEBUGGING_REPLICA;
     view.check_leader(asked.current_leader_epoch, only_from_leader)?;
-    let bound = match (request.replica_id, request.isolation_level) {
+    let bound = match (request.replica_id.0, request.isolation_level) {
         (CONSUMER, 1) => ReadBound::LastStableOffset,
         (CONSUMER, _) => ReadBound::HighWatermark,
         _ => ReadBound::LogEndOffset,

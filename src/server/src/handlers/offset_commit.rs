@@ -52,9 +52,8 @@ pub(super) async fn commit<F: Future<Output = Result<GroupResponse, KafkaError>>
     let mut known = Vec::new();
     for topic in request.topics.iter().filter(|topic| !topic.partitions.is_empty()) {
         let found = if has_topic_ids { image.topic_by_id(topic.topic_id) } else { image.topic(&topic.name) };
-        let mut out =
-            OffsetCommitResponseTopic { name: topic.name.clone(), topic_id: topic.topic_id, ..Default::default() };
-        let name = if has_topic_ids { found.map(|found| &*found.name) } else { Some(&*topic.name) };
+        let mut out = OffsetCommitResponseTopic::default().with_name(topic.name.clone()).with_topic_id(topic.topic_id);
+        let name = if has_topic_ids { found.map(|found| &*found.name) } else { Some(topic.name.as_str()) };
         let allowed = allowed
             .and_then(|()| name.map_or(Ok(()), |name| context.authorize(Operation::Read, Resource::Topic(name))));
         let mut partitions = Vec::new();
@@ -73,8 +72,11 @@ pub(super) async fn commit<F: Future<Output = Result<GroupResponse, KafkaError>>
                 leader_epoch: p.committed_leader_epoch,
                 metadata: p.committed_metadata.as_deref().map(str::to_owned),
             }));
-            out.partitions
-                .push(OffsetCommitResponsePartition { partition_index: p.partition_index, error_code: error.code() });
+            out.partitions.push(
+                OffsetCommitResponsePartition::default()
+                    .with_partition_index(p.partition_index)
+                    .with_error_code(error.code()),
+            );
         }
         if let Some(found) = found.filter(|_| !partitions.is_empty()) {
             known.push(api::OffsetCommitTopic { name: String::from(&*found.name), topic_id: found.id, partitions });

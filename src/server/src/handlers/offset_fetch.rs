@@ -41,11 +41,11 @@ async fn handle(context: RequestContext, request: OffsetFetchRequest) -> OffsetF
         let is_only_group = request.groups.len() == 1;
         for group in &request.groups {
             if !budget.is_left().await {
-                response.groups.push(OffsetFetchResponseGroup {
-                    group_id: group.group_id.clone(),
-                    error_code: KafkaError::InvalidRequest.code(),
-                    ..Default::default()
-                });
+                response.groups.push(
+                    OffsetFetchResponseGroup::default()
+                        .with_group_id(group.group_id.clone())
+                        .with_error_code(KafkaError::InvalidRequest.code()),
+                );
                 continue;
             }
             let fetched =
@@ -74,16 +74,21 @@ async fn handle(context: RequestContext, request: OffsetFetchRequest) -> OffsetF
     } else {
         response.error_code = fetched.error.code();
     }
-    let partition = |fetched: FetchedOffset| OffsetFetchResponsePartition {
-        partition_index: fetched.partition,
-        committed_offset: fetched.offset,
-        committed_leader_epoch: if version >= 5 { fetched.leader_epoch } else { -1 },
-        metadata: Some(StrBytes::from_string(fetched.metadata)),
-        error_code: fetched.error.code(),
+    let partition = |fetched: FetchedOffset| {
+        OffsetFetchResponsePartition::default()
+            .with_partition_index(fetched.partition)
+            .with_committed_offset(fetched.offset)
+            .with_committed_leader_epoch(if version >= 5 { fetched.leader_epoch } else { -1 })
+            .with_metadata(Some(StrBytes::from_string(fetched.metadata)))
+            .with_error_code(fetched.error.code())
     };
     for topic in fetched.topics {
         let partitions = topic.partitions.into_iter().map(partition).collect();
-        response.topics.push(OffsetFetchResponseTopic { name: StrBytes::from_string(topic.name), partitions });
+        response.topics.push(
+            OffsetFetchResponseTopic::default()
+                .with_name(StrBytes::from_string(topic.name).into())
+                .with_partitions(partitions),
+        );
     }
     response
 }
@@ -224,11 +229,8 @@ async fn fetch_group(
         topics,
     };
     let fetched = fetch(context, reader, asked, require_stable, is_only_group).await;
-    let mut out = OffsetFetchResponseGroup {
-        group_id: group.group_id.clone(),
-        error_code: fetched.error.code(),
-        ..Default::default()
-    };
+    let mut out =
+        OffsetFetchResponseGroup::default().with_group_id(group.group_id.clone()).with_error_code(fetched.error.code());
     if fetched.error != KafkaError::None {
         return out;
     }
@@ -239,26 +241,27 @@ async fn fetch_group(
         if version >= 10 && id.is_none() {
             continue;
         }
-        out.topics.push(OffsetFetchResponseTopics {
-            name: if version < 10 { StrBytes::from_string(topic.name) } else { StrBytes::default() },
-            topic_id: id.unwrap_or_default(),
-            partitions: topic.partitions.into_iter().map(partition).collect(),
-        });
+        let name = if version < 10 { StrBytes::from_string(topic.name) } else { StrBytes::default() };
+        out.topics.push(
+            OffsetFetchResponseTopics::default()
+                .with_name(name.into())
+                .with_topic_id(id.unwrap_or_default())
+                .with_partitions(topic.partitions.into_iter().map(partition).collect()),
+        );
     }
     for topic in unknown {
         let FetchedTopic { topic_id, partitions, .. } = failed(topic, KafkaError::UnknownTopicId);
         let partitions = partitions.into_iter().map(partition).collect();
-        out.topics.push(OffsetFetchResponseTopics { name: StrBytes::default(), topic_id, partitions });
+        out.topics.push(OffsetFetchResponseTopics::default().with_topic_id(topic_id).with_partitions(partitions));
     }
     out
 }
 
 fn partition(fetched: FetchedOffset) -> OffsetFetchResponsePartitions {
-    OffsetFetchResponsePartitions {
-        partition_index: fetched.partition,
-        committed_offset: fetched.offset,
-        committed_leader_epoch: fetched.leader_epoch,
-        metadata: Some(StrBytes::from_string(fetched.metadata)),
-        error_code: fetched.error.code(),
-    }
+    OffsetFetchResponsePartitions::default()
+        .with_partition_index(fetched.partition)
+        .with_committed_offset(fetched.offset)
+        .with_committed_leader_epoch(fetched.leader_epoch)
+        .with_metadata(Some(StrBytes::from_string(fetched.metadata)))
+        .with_error_code(fetched.error.code())
 }

@@ -79,10 +79,7 @@ pub(crate) fn describe_log_dirs(
     _: DescribeLogDirsRequest,
     error: ApiError,
 ) -> DescribeLogDirsResponse {
-    DescribeLogDirsResponse {
-        error_code: if context.version() >= 3 { error.error.code() } else { 0 },
-        ..Default::default()
-    }
+    DescribeLogDirsResponse::default().with_error_code(if context.version() >= 3 { error.error.code() } else { 0 })
 }
 
 pub(crate) fn describe_client_quotas(

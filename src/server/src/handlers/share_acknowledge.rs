@@ -31,11 +31,11 @@ pub(super) type Acknowledgements = IndexMap<PartitionId, Vec<Acknowledgement>>;
 async fn handle(context: RequestContext, request: ShareAcknowledgeRequest) -> ShareAcknowledgeResponse {
     let node = context.node();
     let epoch = request.share_session_epoch;
-    let member = authorized_member(&context, request.group_id.as_ref(), request.member_id.as_ref())
+    let member = authorized_member(&context, request.group_id.as_deref(), request.member_id.as_ref())
         .and_then(|member| node.shares.sessions.lock().acknowledge(&member, epoch).map(|()| member));
     let member = match member {
         Ok(member) => member,
-        Err(error) => return ShareAcknowledgeResponse { error_code: error.code(), ..Default::default() },
+        Err(error) => return ShareAcknowledgeResponse::default().with_error_code(error.code()),
     };
     let mut acknowledgements = Acknowledgements::new();
     for topic in request.topics {
@@ -46,22 +46,25 @@ async fn handle(context: RequestContext, request: ShareAcknowledgeRequest) -> Sh
         }
     }
     let settings = partitions::settings(node, &member.group_id);
-    let mut response = ShareAcknowledgeResponse { acquisition_lock_timeout_ms: settings.lock_ms, ..Default::default() };
+    let mut response = ShareAcknowledgeResponse::default().with_acquisition_lock_timeout_ms(settings.lock_ms);
     let mut topics = IndexMap::<Uuid, Vec<PartitionData>>::new();
     for (id, acknowledged) in begin(&context, &member, acknowledgements, request.is_renew_ack, &settings) {
         let ApiError { error, message } = acknowledged.decided().await.err().unwrap_or(ApiError::NONE);
-        topics.entry(id.0).or_default().push(PartitionData {
-            partition_index: id.1,
-            error_code: error.code(),
-            error_message: message.map(text),
-            current_leader: leader(&context, id, error, &mut response.node_endpoints),
-        });
+        topics.entry(id.0).or_default().push(
+            PartitionData::default()
+                .with_partition_index(id.1)
+                .with_error_code(error.code())
+                .with_error_message(message.map(text))
+                .with_current_leader(leader(&context, id, error, &mut response.node_endpoints)),
+        );
     }
     if epoch == CLOSE_EPOCH {
         partitions::close_session(node, &member);
     }
-    let topic = |(topic_id, partitions)| ShareAcknowledgeTopicResponse { topic_id, partitions };
-    ShareAcknowledgeResponse { responses: topics.into_iter().map(topic).collect(), ..response }
+    let topic = |(topic_id, partitions)| {
+        ShareAcknowledgeTopicResponse::default().with_topic_id(topic_id).with_partitions(partitions)
+    };
+    response.with_responses(topics.into_iter().map(topic).collect())
 }
 
 pub(super) fn acknowledgement(first: i64, last: i64, types: Vec<i8>) -> Acknowledgement {
@@ -137,7 +140,7 @@ pub(super) fn leader(
         // Kafka leaves both fields at 0. After any error, such as a late acknowledgement, franz-go before 1.22.3 takes
         // that for a move to broker 0 and stops reading the partition.
         let unset = if error == KafkaError::None { 0 } else { -1 };
-        return LeaderIdAndEpoch { leader_id: unset, leader_epoch: unset };
+        return LeaderIdAndEpoch::default().with_leader_id(unset).with_leader_epoch(unset);
     }
     context.node().note_redirect();
     let image = context.node().metadata.latest();
@@ -147,12 +150,13 @@ pub(super) fn leader(
         && endpoints.iter().all(|known| known.node_id != leader_id)
     {
         let rack = image.broker(leader_id).and_then(|broker| broker.rack.clone()).map(text);
-        endpoints.push(NodeEndpoint {
-            node_id: leader_id,
-            host: text(endpoint.host.clone()),
-            port: endpoint.port.into(),
-            rack,
-        });
+        endpoints.push(
+            NodeEndpoint::default()
+                .with_node_id(leader_id.into())
+                .with_host(text(endpoint.host.clone()))
+                .with_port(endpoint.port.into())
+                .with_rack(rack),
+        );
     }
-    LeaderIdAndEpoch { leader_id, leader_epoch }
+    LeaderIdAndEpoch::default().with_leader_id(leader_id).with_leader_epoch(leader_epoch)
 }

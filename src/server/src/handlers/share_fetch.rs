@@ -19,6 +19,7 @@ use crate::share::partitions;
 use bytes::Bytes;
 use encode::{Partition, Response};
 use gather::{Asked, gather};
+use kafka_protocol::protocol::{Decodable, Request};
 use ottla_base::errors::KafkaError;
 use ottla_net::time::{self, Instant};
 use ottla_protocol::messages::ShareFetchRequest;
@@ -28,7 +29,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub const API: Api = Api {
-    key: ShareFetchRequest::API_KEY,
+    key: ShareFetchRequest::KEY,
     name: "ShareFetch",
     min: 1,
     max: 2,
@@ -58,7 +59,7 @@ async fn fetch(context: &RequestContext, mut request: ShareFetchRequest) -> Resu
     let node = context.node();
     let epoch = request.share_session_epoch;
     // Take the ids out of the request: they are slices of the frame, which must not be kept during the wait.
-    let member = authorized_member(context, request.group_id.take().as_ref(), request.member_id.take().as_ref())?;
+    let member = authorized_member(context, request.group_id.take().as_deref(), request.member_id.take().as_ref())?;
     let mut acknowledgements = Acknowledgements::new();
     let mut named = Vec::new();
     for topic in request.topics {

@@ -9,7 +9,6 @@
 
 use super::encoded_list::{EncodedList, Position};
 use super::{RequestContext, ResponseBudget, text, typed_api};
-use kafka_protocol::protocol::StrBytes;
 use ottla_base::errors::{ApiError, KafkaError};
 use ottla_coordinator::group::streams::api::TaskOffset;
 use ottla_coordinator::group::streams::tasks::Tasks;
@@ -17,7 +16,7 @@ use ottla_coordinator::group::streams::topology::{InternalTopic, Subtopology, to
 use ottla_coordinator::group::streams::{ConfiguredTopology, StreamsGroup, StreamsGroupMember, assignor};
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_protocol::messages::streams_group_describe_response::{self as wire_response, DescribedGroup};
-use ottla_protocol::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
+use ottla_protocol::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse, TopicName};
 
 typed_api!(#[frequent] "StreamsGroupDescribe", 0..=1, StreamsGroupDescribeRequest, handle; Describe Group, Describe Topic);
 
@@ -34,10 +33,10 @@ async fn handle(context: RequestContext, request: StreamsGroupDescribeRequest) -
             let mut group = match found.and_then(|group| admit(&context, group, &mut budget)) {
                 Ok(group) => described(&group),
                 Err(ApiError { error, message }) => {
-                    DescribedGroup { error_code: error.code(), error_message: message.map(text), ..Default::default() }
+                    DescribedGroup::default().with_error_code(error.code()).with_error_message(message.map(text))
                 }
             };
-            group.group_id = text(id.as_str());
+            group.group_id = text(id.as_str()).into();
             if group.error_code == 0 && request.include_authorized_operations {
                 group.authorized_operations = context.authorized_operations(Resource::Group(id));
             }
@@ -45,7 +44,7 @@ async fn handle(context: RequestContext, request: StreamsGroupDescribeRequest) -
                 group.topology_description_status = NOT_STORED;
             }
             let is_denied = group.error_code == KafkaError::GroupAuthorizationFailed.code();
-            let alone = StreamsGroupDescribeResponse { groups: vec![group], ..Default::default() };
+            let alone = StreamsGroupDescribeResponse::default().with_groups(vec![group]);
             groups.add_item_of(if is_denied { Position::Early } else { Position::Late }, &alone);
         };
         context.node().groups.make_response(steps, add).await;
@@ -78,17 +77,15 @@ fn described(group: &StreamsGroup) -> DescribedGroup {
     let topology = group.topology().map(|topology| {
         let ids = topology.subtopologies.iter().map(|part| part.subtopology_id.as_str());
         let parts = order(ids.collect()).map(|at| subtopology(&topology.subtopologies[at], group.ready_topology()));
-        wire_response::Topology { epoch: topology.epoch, subtopologies: Some(parts.collect()) }
+        wire_response::Topology::default().with_epoch(topology.epoch).with_subtopologies(Some(parts.collect()))
     });
-    DescribedGroup {
-        group_state: text(group.state().name()),
-        group_epoch: group.epoch,
-        assignment_epoch: group.assignment_epoch,
-        topology,
-        members: group.members.values().map(|it| member(group, it)).collect(),
-        assignor_name: Some(text(assignor::NAME)),
-        ..Default::default()
-    }
+    DescribedGroup::default()
+        .with_group_state(text(group.state().name()))
+        .with_group_epoch(group.epoch)
+        .with_assignment_epoch(group.assignment_epoch)
+        .with_topology(topology)
+        .with_members(group.members.values().map(|it| member(group, it)).collect())
+        .with_assignor_name(Some(text(assignor::NAME)))
 }
 
 /// Returns the indexes of `names` in alphabetical order.
@@ -100,8 +97,8 @@ fn order(names: Vec<&str>) -> impl Iterator<Item = usize> {
 
 fn subtopology(part: &Subtopology, configured: Option<&ConfiguredTopology>) -> wire_response::Subtopology {
     let names = |names: &[String]| {
-        let mut names: Vec<StrBytes> =
-            order(names.iter().map(String::as_str).collect()).map(|at| text(&names[at])).collect();
+        let mut names: Vec<TopicName> =
+            order(names.iter().map(String::as_str).collect()).map(|at| text(&names[at]).into()).collect();
         if configured.is_some() {
             names.dedup();
         }
@@ -113,22 +110,20 @@ fn subtopology(part: &Subtopology, configured: Option<&ConfiguredTopology>) -> w
             ottla_java::hash_order(&mut topic_configs, key_hash);
         }
         let partitions = configured.map_or(topic.partitions, |configured| configured.partitions_of(topic));
-        wire_response::TopicInfo {
-            name: text(&topic.name),
-            partitions,
-            replication_factor: topic.replication_factor,
-            topic_configs,
-        }
+        wire_response::TopicInfo::default()
+            .with_name(text(&topic.name).into())
+            .with_partitions(partitions)
+            .with_replication_factor(topic.replication_factor)
+            .with_topic_configs(topic_configs)
     };
     let topics =
         |all: &[InternalTopic]| order(all.iter().map(|it| &*it.name).collect()).map(|at| topic(&all[at])).collect();
-    wire_response::Subtopology {
-        subtopology_id: text(&part.subtopology_id),
-        source_topics: names(&part.source_topics),
-        repartition_sink_topics: names(&part.repartition_sink_topics),
-        state_changelog_topics: topics(&part.state_changelog_topics),
-        repartition_source_topics: topics(&part.repartition_source_topics),
-    }
+    wire_response::Subtopology::default()
+        .with_subtopology_id(text(&part.subtopology_id))
+        .with_source_topics(names(&part.source_topics))
+        .with_repartition_sink_topics(names(&part.repartition_sink_topics))
+        .with_state_changelog_topics(topics(&part.state_changelog_topics))
+        .with_repartition_source_topics(topics(&part.repartition_source_topics))
 }
 
 fn member(group: &StreamsGroup, member: &StreamsGroupMember) -> wire_response::Member {
@@ -136,45 +131,50 @@ fn member(group: &StreamsGroup, member: &StreamsGroupMember) -> wire_response::M
     let reported = group.task_offsets(&member.id);
     let mut client_tags: Vec<_> = profile.client_tags.iter().map(|tag| pair(&tag.key, &tag.value)).collect();
     ottla_java::hash_order(&mut client_tags, key_hash);
-    wire_response::Member {
-        member_id: text(&*member.id),
-        member_epoch: member.current.epoch,
-        instance_id: profile.instance_id.as_ref().map(text),
-        rack_id: profile.rack_id.as_ref().map(text),
-        client_id: text(&profile.client_id),
-        client_host: text(&profile.client_host),
-        topology_epoch: profile.topology_epoch,
-        process_id: text(&profile.process_id),
-        user_endpoint: profile
-            .user_endpoint
-            .as_ref()
-            .map(|it| wire_response::Endpoint { host: text(&it.host), port: it.port }),
-        client_tags,
-        task_offsets: offsets(reported.map_or(&[], |it| &it.offsets)),
-        task_end_offsets: offsets(reported.map_or(&[], |it| &it.end_offsets)),
-        assignment: assignment(&member.current.assigned),
-        target_assignment: assignment(group.target(&member.id)),
-        is_classic: false,
-    }
+    let user_endpoint = profile
+        .user_endpoint
+        .as_ref()
+        .map(|endpoint| wire_response::Endpoint::default().with_host(text(&endpoint.host)).with_port(endpoint.port));
+    wire_response::Member::default()
+        .with_member_id(text(&*member.id))
+        .with_member_epoch(member.current.epoch)
+        .with_instance_id(profile.instance_id.as_ref().map(text))
+        .with_rack_id(profile.rack_id.as_ref().map(text))
+        .with_client_id(text(&profile.client_id))
+        .with_client_host(text(&profile.client_host))
+        .with_topology_epoch(profile.topology_epoch)
+        .with_process_id(text(&profile.process_id))
+        .with_user_endpoint(user_endpoint)
+        .with_client_tags(client_tags)
+        .with_task_offsets(offsets(reported.map_or(&[], |it| &it.offsets)))
+        .with_task_end_offsets(offsets(reported.map_or(&[], |it| &it.end_offsets)))
+        .with_assignment(assignment(&member.current.assigned))
+        .with_target_assignment(assignment(group.target(&member.id)))
 }
 
 fn assignment(tasks: &Tasks) -> wire_response::Assignment {
-    let entry = |(id, partitions): (String, _)| wire_response::TaskIds { subtopology_id: text(id), partitions };
+    let entry = |(id, partitions): (String, _)| {
+        wire_response::TaskIds::default().with_subtopology_id(text(id)).with_partitions(partitions)
+    };
     let [active_tasks, standby_tasks, warmup_tasks] = tasks.lists().map(|list| list.into_iter().map(entry).collect());
-    wire_response::Assignment { active_tasks, standby_tasks, warmup_tasks }
+    wire_response::Assignment::default()
+        .with_active_tasks(active_tasks)
+        .with_standby_tasks(standby_tasks)
+        .with_warmup_tasks(warmup_tasks)
 }
 
 fn offsets(all: &[TaskOffset]) -> Vec<wire_response::TaskOffset> {
-    let one = |TaskOffset { subtopology, partition, offset }: &TaskOffset| wire_response::TaskOffset {
-        subtopology_id: text(subtopology),
-        partition: *partition,
-        offset: *offset,
+    let one = |TaskOffset { subtopology, partition, offset }: &TaskOffset| {
+        wire_response::TaskOffset::default()
+            .with_subtopology_id(text(subtopology))
+            .with_partition(*partition)
+            .with_offset(*offset)
     };
     all.iter().map(one).collect()
 }
 
 fn pair(key: &str, value: &str) -> wire_response::KeyValue {
-    wire_response::KeyValue { key: text(key), value: text(value) }
+    wire_response::KeyValue::default().with_key(text(key)).with_value(text(value))
 }
 
 fn key_hash(pair: &wire_response::KeyValue) -> i32 {

@@ -26,8 +26,8 @@ use ottla_metadata::acl::{Operation, Resource};
 use ottla_metadata::requests::{CreatableTopic, CreateTopics, Request, Response};
 use ottla_net::task::boxed;
 use ottla_protocol::messages::{
-    StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, streams_group_heartbeat_request as wire_request,
-    streams_group_heartbeat_response as wire_response,
+    StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, TopicName,
+    streams_group_heartbeat_request as wire_request, streams_group_heartbeat_response as wire_response,
 };
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -41,11 +41,9 @@ const FAILURES_SHOWN: usize = 3;
 
 async fn handle(context: RequestContext, request: StreamsGroupHeartbeatRequest) -> StreamsGroupHeartbeatResponse {
     match ask(&context, heartbeat(request)).await {
-        Err(ApiError { error, message }) => StreamsGroupHeartbeatResponse {
-            error_code: error.code(),
-            error_message: message.map(text),
-            ..Default::default()
-        },
+        Err(ApiError { error, message }) => {
+            StreamsGroupHeartbeatResponse::default().with_error_code(error.code()).with_error_message(message.map(text))
+        }
         Ok(mut heartbeat_result) => {
             let topics = std::mem::take(&mut heartbeat_result.to_create);
             if let Some(status) =
@@ -175,7 +173,7 @@ fn heartbeat(request: StreamsGroupHeartbeatRequest) -> Heartbeat {
 }
 
 fn subtopology(part: &wire_request::Subtopology) -> Subtopology {
-    let names = |names: &[StrBytes]| names.iter().map(owned).collect();
+    let names = |names: &[TopicName]| names.iter().map(|name| owned(name)).collect();
     let config = |it: &wire_request::KeyValue| TopicConfig { key: owned(&it.key), value: owned(&it.value) };
     let topic = |it: &wire_request::TopicInfo| InternalTopic {
         name: owned(&it.name),
@@ -192,7 +190,7 @@ fn subtopology(part: &wire_request::Subtopology) -> Subtopology {
     Subtopology {
         subtopology_id: owned(&part.subtopology_id),
         source_topics: names(&part.source_topics),
-        source_topic_regex: names(&part.source_topic_regex),
+        source_topic_regex: part.source_topic_regex.iter().map(owned).collect(),
         state_changelog_topics: topics(&part.state_changelog_topics),
         repartition_sink_topics: names(&part.repartition_sink_topics),
         repartition_source_topics: topics(&part.repartition_source_topics),
@@ -201,36 +199,37 @@ fn subtopology(part: &wire_request::Subtopology) -> Subtopology {
 }
 
 fn response(heartbeat_result: HeartbeatResult) -> StreamsGroupHeartbeatResponse {
-    let tasks = |(id, partitions): (String, _)| wire_response::TaskIds { subtopology_id: text(id), partitions };
+    let tasks = |(id, partitions): (String, _)| {
+        wire_response::TaskIds::default().with_subtopology_id(text(id)).with_partitions(partitions)
+    };
     let [active_tasks, standby_tasks, warmup_tasks] = heartbeat_result
         .tasks
         .map(|lists| lists.map(|list| Some(list.into_iter().map(tasks).collect())))
         .unwrap_or_default();
-    let topic = |(name, partitions): &(String, Vec<i32>)| wire_response::TopicPartition {
-        topic: text(name),
-        partitions: partitions.clone(),
+    let topic = |(name, partitions): &(String, Vec<i32>)| {
+        wire_response::TopicPartition::default().with_topic(text(name).into()).with_partitions(partitions.clone())
     };
     let served = |EndpointToPartitions { endpoint, active, standby }: &EndpointToPartitions| {
-        wire_response::EndpointToPartitions {
-            user_endpoint: wire_response::Endpoint { host: text(&endpoint.host), port: endpoint.port },
-            active_partitions: active.iter().map(topic).collect(),
-            standby_partitions: standby.iter().map(topic).collect(),
-        }
+        let endpoint = wire_response::Endpoint::default().with_host(text(&endpoint.host)).with_port(endpoint.port);
+        wire_response::EndpointToPartitions::default()
+            .with_user_endpoint(endpoint)
+            .with_active_partitions(active.iter().map(topic).collect())
+            .with_standby_partitions(standby.iter().map(topic).collect())
     };
+    let endpoints = heartbeat_result.endpoints.map(|all| all.iter().map(|it| served(it)).collect());
     let status = heartbeat_result.status.into_iter();
-    let status = status.map(|it| wire_response::Status { status_code: it.code as i8, status_detail: text(it.detail) });
-    StreamsGroupHeartbeatResponse {
-        member_id: text(heartbeat_result.member_id),
-        member_epoch: heartbeat_result.member_epoch,
-        heartbeat_interval_ms: heartbeat_result.heartbeat_interval_ms,
-        task_offset_interval_ms: heartbeat_result.task_offset_interval_ms,
-        acceptable_recovery_lag: heartbeat_result.acceptable_recovery_lag,
-        status: Some(status.collect()),
-        active_tasks,
-        standby_tasks,
-        warmup_tasks,
-        endpoint_information_epoch: heartbeat_result.endpoint_epoch,
-        partitions_by_user_endpoint: heartbeat_result.endpoints.map(|all| all.iter().map(|it| served(it)).collect()),
-        ..Default::default()
-    }
+    let status = status
+        .map(|it| wire_response::Status::default().with_status_code(it.code as i8).with_status_detail(text(it.detail)));
+    StreamsGroupHeartbeatResponse::default()
+        .with_member_id(text(heartbeat_result.member_id))
+        .with_member_epoch(heartbeat_result.member_epoch)
+        .with_heartbeat_interval_ms(heartbeat_result.heartbeat_interval_ms)
+        .with_task_offset_interval_ms(heartbeat_result.task_offset_interval_ms)
+        .with_acceptable_recovery_lag(heartbeat_result.acceptable_recovery_lag)
+        .with_status(Some(status.collect()))
+        .with_active_tasks(active_tasks)
+        .with_standby_tasks(standby_tasks)
+        .with_warmup_tasks(warmup_tasks)
+        .with_endpoint_information_epoch(heartbeat_result.endpoint_epoch)
+        .with_partitions_by_user_endpoint(endpoints)
 }

@@ -13,7 +13,7 @@ use ottla_protocol::messages::{
 typed_api!("StreamsGroupTopologyDescriptionUpdate", 0..=0, Update, handle; Read Group);
 
 async fn handle(context: RequestContext, request: Update) -> Response {
-    let mut response = Response { error_code: KafkaError::UnsupportedVersion.code(), ..Response::default() };
+    let mut response = Response::default().with_error_code(KafkaError::UnsupportedVersion.code());
     if context.node().groups.has_streams_protocol() {
         match context.authorize(Operation::Read, Resource::Group(&request.group_id)) {
             Err(error) => response.error_code = error.code(),

@@ -31,24 +31,29 @@ async fn handle(context: RequestContext, request: TxnOffsetCommitRequest) -> Txn
     }
     let id = request.transactional_id.clone();
     let version = context.version();
-    let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
+    let producer = Producer { id: request.producer_id.0, epoch: request.producer_epoch };
     let allowed = context.authorize(Operation::Write, Resource::TransactionalId(&id)).map(|()| Some(producer.id));
     let results =
         commit(&context, plain(request), version >= 6, allowed, |asked| ask(&context, &id, producer, asked)).await;
     let topics = results.topics.into_iter().map(|topic| {
-        let partitions = topic.partitions.iter().map(|partition| TxnOffsetCommitResponsePartition {
-            partition_index: partition.partition_index,
-            error_code: match KafkaError::from_code(partition.error_code) {
+        let partitions = topic.partitions.iter().map(|partition| {
+            let error_code = match KafkaError::from_code(partition.error_code) {
                 // Old clients treat this error as fatal (KAFKA-7296).
                 Some(KafkaError::CoordinatorLoadInProgress) if version < 2 => {
                     KafkaError::CoordinatorNotAvailable.code()
                 }
                 _ => partition.error_code,
-            },
+            };
+            TxnOffsetCommitResponsePartition::default()
+                .with_partition_index(partition.partition_index)
+                .with_error_code(error_code)
         });
-        TxnOffsetCommitResponseTopic { partitions: partitions.collect(), name: topic.name, topic_id: topic.topic_id }
+        TxnOffsetCommitResponseTopic::default()
+            .with_partitions(partitions.collect())
+            .with_name(topic.name)
+            .with_topic_id(topic.topic_id)
     });
-    TxnOffsetCommitResponse { throttle_time_ms: 0, topics: topics.collect() }
+    TxnOffsetCommitResponse::default().with_topics(topics.collect())
 }
 
 async fn ask(
@@ -74,20 +79,23 @@ async fn ask(
 
 fn plain(request: TxnOffsetCommitRequest) -> OffsetCommitRequest {
     let topics = request.topics.into_iter().map(|topic| {
-        let partitions = topic.partitions.into_iter().map(|partition| OffsetCommitRequestPartition {
-            partition_index: partition.partition_index,
-            committed_offset: partition.committed_offset,
-            committed_leader_epoch: partition.committed_leader_epoch,
-            committed_metadata: partition.committed_metadata,
+        let partitions = topic.partitions.into_iter().map(|partition| {
+            OffsetCommitRequestPartition::default()
+                .with_partition_index(partition.partition_index)
+                .with_committed_offset(partition.committed_offset)
+                .with_committed_leader_epoch(partition.committed_leader_epoch)
+                .with_committed_metadata(partition.committed_metadata)
         });
-        OffsetCommitRequestTopic { name: topic.name, topic_id: topic.topic_id, partitions: partitions.collect() }
+        OffsetCommitRequestTopic::default()
+            .with_name(topic.name)
+            .with_topic_id(topic.topic_id)
+            .with_partitions(partitions.collect())
     });
-    OffsetCommitRequest {
-        group_id: request.group_id,
-        generation_id_or_member_epoch: request.generation_id_or_member_epoch,
-        member_id: request.member_id,
-        group_instance_id: request.group_instance_id,
-        retention_time_ms: DEFAULT_RETENTION_TIME_MS,
-        topics: topics.collect(),
-    }
+    OffsetCommitRequest::default()
+        .with_group_id(request.group_id)
+        .with_generation_id_or_member_epoch(request.generation_id_or_member_epoch)
+        .with_member_id(request.member_id)
+        .with_group_instance_id(request.group_instance_id)
+        .with_retention_time_ms(DEFAULT_RETENTION_TIME_MS)
+        .with_topics(topics.collect())
 }

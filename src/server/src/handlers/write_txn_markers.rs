@@ -34,7 +34,7 @@ async fn handle(context: RequestContext, request: WriteTxnMarkersRequest) -> Wri
     };
     for asked in request.markers.iter().filter(|_| allowed.is_ok()) {
         let marker = Marker {
-            producer: Producer { id: asked.producer_id, epoch: asked.producer_epoch },
+            producer: Producer { id: asked.producer_id.0, epoch: asked.producer_epoch },
             result: if asked.transaction_result { TransactionResult::Commit } else { TransactionResult::Abort },
             coordinator_epoch: asked.coordinator_epoch,
             transaction_version: asked.transaction_version.into(),
@@ -53,20 +53,24 @@ async fn handle(context: RequestContext, request: WriteTxnMarkersRequest) -> Wri
         log_aborts(&context, &request, &errors);
     }
     let mut codes = errors.into_iter().chain(allowed.err().into_iter().cycle()).map(|error| error.code());
-    let partition = |(partition_index, error_code)| WritableTxnMarkerPartitionResult { partition_index, error_code };
+    let partition = |(partition_index, error_code)| {
+        WritableTxnMarkerPartitionResult::default().with_partition_index(partition_index).with_error_code(error_code)
+    };
     // Kafka's coordinator looks for one entry of each producer.
     let mut results: BTreeMap<i64, Vec<_>> = BTreeMap::new();
     for asked in request.markers {
         for topic in asked.topics.into_iter().filter(|topic| !topic.partition_indexes.is_empty()) {
             let partitions = topic.partition_indexes.into_iter().zip(&mut codes).map(partition).collect();
             results
-                .entry(asked.producer_id)
+                .entry(asked.producer_id.0)
                 .or_default()
-                .push(WritableTxnMarkerTopicResult { name: topic.name, partitions });
+                .push(WritableTxnMarkerTopicResult::default().with_name(topic.name).with_partitions(partitions));
         }
     }
-    let markers = results.into_iter().map(|(producer_id, topics)| WritableTxnMarkerResult { producer_id, topics });
-    WriteTxnMarkersResponse { markers: markers.collect() }
+    let markers = results.into_iter().map(|(producer_id, topics)| {
+        WritableTxnMarkerResult::default().with_producer_id(producer_id.into()).with_topics(topics)
+    });
+    WriteTxnMarkersResponse::default().with_markers(markers.collect())
 }
 
 /// Whether a broker has sent the request. One of Kafka is known by its client id, `broker-1-txn-marker-sender`.
@@ -83,7 +87,8 @@ fn log_aborts(context: &RequestContext, request: &WriteTxnMarkersRequest, errors
             for topic in &marker.topics {
                 for (index, error) in topic.partition_indexes.iter().zip(&mut errors) {
                     if error.is_none() && !marker.transaction_result {
-                        let (producer, partition) = (marker.producer_id, PartitionOf(&topic.name, *index));
+                        let producer = marker.producer_id.0;
+                        let partition = PartitionOf(&topic.name, *index);
                         entry.add(format_args!("aborted the transaction of producer {producer} in {partition}"));
                     }
                 }

@@ -129,7 +129,7 @@ fn reconfigured() -> Taken {
 fn out_of_turn(frame: &Bytes, info: &Arc<ConnectionInfo>) -> Option<Reply> {
     let error_code = KafkaError::IllegalSaslState.code();
     if let Some((context, _)) = request::<ApiVersionsRequest>(frame, info) {
-        return Some(context.reply(&ApiVersionsResponse { error_code, ..Default::default() }));
+        return Some(context.reply(&ApiVersionsResponse::default().with_error_code(error_code)));
     }
     if let Some((context, _)) = request::<SaslHandshakeRequest>(frame, info) {
         return Some(context.reply(&SaslHandshakeResponse::default().with_error_code(error_code)));

@@ -5,6 +5,7 @@ use crate::handlers;
 use crate::request::context::{API_VERSIONS_KEY, ConnectionInfo};
 use crate::request::reply::Reply;
 use bytes::{BufMut, BytesMut};
+use kafka_protocol::protocol::Encodable;
 use ottla_base::errors::KafkaError;
 use ottla_protocol::api::PEER;
 use ottla_protocol::frame::finish_frame;
@@ -25,9 +26,14 @@ pub(crate) fn find(header: &RequestHeader, connection: &ConnectionInfo) -> Found
 pub(crate) fn api_versions_fallback(header: &RequestHeader, connection: &ConnectionInfo) -> Reply {
     let (min_version, max_version) =
         handlers::api_versions::API.advertised(connection.as_version()).unwrap_or_default();
-    let api_keys = vec![ApiVersion { api_key: API_VERSIONS_KEY, min_version, max_version }];
+    let api_keys = vec![
+        ApiVersion::default()
+            .with_api_key(API_VERSIONS_KEY)
+            .with_min_version(min_version)
+            .with_max_version(max_version),
+    ];
     let response =
-        ApiVersionsResponse { error_code: KafkaError::UnsupportedVersion.code(), api_keys, ..Default::default() };
+        ApiVersionsResponse::default().with_error_code(KafkaError::UnsupportedVersion.code()).with_api_keys(api_keys);
     let mut out = BytesMut::with_capacity(32);
     out.put_i32(0);
     out.put_i32(header.correlation_id);

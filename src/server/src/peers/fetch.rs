@@ -9,7 +9,7 @@
 use super::fetched::{Key, Response};
 use crate::errors::error_of;
 use bytes::{Bytes, BytesMut};
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::protocol::{Encodable, StrBytes};
 use ottla_base::errors::KafkaError;
 use ottla_base::wire::{FLEXIBLE, Reader, Source, WireError};
 use ottla_client::connection::Connection;
@@ -210,15 +210,21 @@ async fn list_offsets(
 ) -> io::Result<Vec<Result<i64, KafkaError>>> {
     let mut by_topic: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
     for it in partitions {
-        let partition =
-            ListOffsetsPartition { partition_index: it.index, current_leader_epoch: it.leader_epoch, timestamp };
+        let partition = ListOffsetsPartition::default()
+            .with_partition_index(it.index)
+            .with_current_leader_epoch(it.leader_epoch)
+            .with_timestamp(timestamp);
         by_topic.entry(it.topic).or_default().push(partition);
     }
     let topics = by_topic
         .into_iter()
-        .map(|(name, partitions)| ListOffsetsTopic { name: StrBytes::from_string(name.to_owned()), partitions })
+        .map(|(name, partitions)| {
+            ListOffsetsTopic::default()
+                .with_name(StrBytes::from_string(name.to_owned()).into())
+                .with_partitions(partitions)
+        })
         .collect();
-    let request = ListOffsetsRequest { replica_id: node_id, topics, ..ListOffsetsRequest::default() };
+    let request = ListOffsetsRequest::default().with_replica_id(node_id.into()).with_topics(topics);
     let mut body = BytesMut::new();
     request.encode(&mut body, LIST_OFFSETS_VERSION).map_err(io::Error::other)?;
     // A partition takes 17 bytes in the request, and 27 in the response.

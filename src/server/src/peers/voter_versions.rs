@@ -1,9 +1,9 @@
 //! Uses ApiVersions to ask a controller that is joining the quorum which levels of `kraft.version` it supports.
 
 use bytes::{Bytes, BytesMut};
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use ottla_base::errors::KafkaError;
-use ottla_base::wire::{Reader, Source, WireError};
+use ottla_base::wire::{Reader, Source};
 use ottla_client::connection::{Connection, left_until};
 use ottla_controller::voters::VoterVersions;
 use ottla_metadata::features::KRAFT_VERSION;
@@ -46,11 +46,9 @@ async fn ask(dialer: &super::Dialer, host: &str, port: u16, deadline: Instant) -
 }
 
 async fn call(connection: &mut Connection, version: i16, deadline: Instant) -> io::Result<VoterVersions> {
-    let request = ApiVersionsRequest {
-        client_software_name: StrBytes::from_static_str("ottla"),
-        client_software_version: StrBytes::from_static_str(env!("CARGO_PKG_VERSION")),
-        ..ApiVersionsRequest::default()
-    };
+    let request = ApiVersionsRequest::default()
+        .with_client_software_name(StrBytes::from_static_str("ottla"))
+        .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
     let mut body = BytesMut::new();
     request.encode(&mut body, version).map_err(io::Error::other)?;
     let response = connection.call(API_VERSIONS, version, &body, RESPONSE_BYTES_MAX, left_until(deadline)).await?;
@@ -58,7 +56,7 @@ async fn call(connection: &mut Connection, version: i16, deadline: Instant) -> i
 }
 
 /// Reads a response of version 3 or 4.
-fn read_body(mut body: Bytes) -> Result<VoterVersions, WireError> {
+fn read_body(mut body: Bytes) -> anyhow::Result<VoterVersions> {
     // An unsupported version gets a version 0 response, which also begins with the error code (KIP-511).
     match KafkaError::from_code(Reader::new(&body).get_i16()?) {
         Some(KafkaError::None) => {}

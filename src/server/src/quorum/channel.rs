@@ -71,11 +71,9 @@ pub(crate) async fn api_versions(
     own: &OwnFields,
     deadline: Instant,
 ) -> io::Result<(ApiVersionsResponse, Option<OwnFields>)> {
-    let request = ApiVersionsRequest {
-        client_software_name: text("ottla"),
-        client_software_version: text(env!("CARGO_PKG_VERSION")),
-        ..Default::default()
-    };
+    let request = ApiVersionsRequest::default()
+        .with_client_software_name(text("ottla"))
+        .with_client_software_version(text(env!("CARGO_PKG_VERSION")));
     let body = translation::body(&request, API_VERSIONS_VERSION)?;
     let (response, response_fields) = call(connection, &body, Some(own), deadline).await?;
     Ok((translation::read(&body, response)?, response_fields))

@@ -43,9 +43,9 @@ pub(super) fn encode(
             own.full_log_dirs.clone_from(&asked.full_log_dirs);
             own.short_log_dirs.clone_from(&asked.short_log_dirs);
             own.log_reports.clone_from(&asked.log_reports);
-            let lacks_2 = |api: &ApiVersion| api.api_key == m::BrokerHeartbeatRequest::API_KEY && api.max_version < 2;
+            let lacks_2 = |api: &ApiVersion| api.api_key == m::ApiKey::BrokerHeartbeat as i16 && api.max_version < 2;
             match kafka_apis.iter().any(lacks_2) {
-                true => body(&m::BrokerHeartbeatRequest { cordoned_log_dirs: None, ..heartbeat(asked) }, 1),
+                true => body(&heartbeat(asked).with_cordoned_log_dirs(None), 1),
                 false => body(&heartbeat(asked), 2),
             }
         }
@@ -179,16 +179,15 @@ fn registration(asked: &RegisterBroker) -> m::BrokerRegistrationRequest {
 }
 
 fn heartbeat(asked: &BrokerHeartbeat) -> m::BrokerHeartbeatRequest {
-    m::BrokerHeartbeatRequest {
-        broker_id: asked.broker_id,
-        broker_epoch: asked.broker_epoch,
-        current_metadata_offset: asked.current_metadata_offset,
-        want_fence: asked.want_fence,
-        want_shut_down: asked.want_shut_down,
-        offline_log_dirs: asked.offline_log_dirs.clone(),
+    m::BrokerHeartbeatRequest::default()
+        .with_broker_id(asked.broker_id.into())
+        .with_broker_epoch(asked.broker_epoch)
+        .with_current_metadata_offset(asked.current_metadata_offset)
+        .with_want_fence(asked.want_fence)
+        .with_want_shut_down(asked.want_shut_down)
+        .with_offline_log_dirs(asked.offline_log_dirs.clone())
         // A broker that has not caught up does not know its dynamic configuration, which may cordon directories.
-        cordoned_log_dirs: asked.cordoned_log_dirs.clone().filter(|_| !asked.want_fence),
-    }
+        .with_cordoned_log_dirs(asked.cordoned_log_dirs.clone().filter(|_| !asked.want_fence))
 }
 
 fn alter_partition(asked: &AlterPartition) -> m::AlterPartitionRequest {

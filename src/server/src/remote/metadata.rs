@@ -107,10 +107,15 @@ pub(super) async fn list_offset(
     replica_id: i32,
     timestamp: i64,
 ) -> KafkaResult<i64> {
-    let partition = ListOffsetsPartition { partition_index: index, current_leader_epoch: leader_epoch, timestamp };
-    let topics = vec![ListOffsetsTopic { name: ottla_client::text(topic), partitions: vec![partition] }];
-    let response =
-        brokers.ask(leader, &ListOffsetsRequest { replica_id, topics, ..Default::default() }, 8..=11).await?;
+    let partition = ListOffsetsPartition::default()
+        .with_partition_index(index)
+        .with_current_leader_epoch(leader_epoch)
+        .with_timestamp(timestamp);
+    let topics =
+        vec![ListOffsetsTopic::default().with_name(ottla_client::text(topic).into()).with_partitions(vec![partition])];
+    let response = brokers
+        .ask(leader, &ListOffsetsRequest::default().with_replica_id(replica_id.into()).with_topics(topics), 8..=11)
+        .await?;
     let reply =
         response.topics.first().and_then(|topic| topic.partitions.first()).ok_or(KafkaError::UnknownServerError)?;
     check(reply.error_code).map(|()| reply.offset)

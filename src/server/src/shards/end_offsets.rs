@@ -39,17 +39,18 @@ impl GroupCoordinators {
         leader: i32,
         topics: &[(Arc<str>, Vec<i32>)],
     ) -> Result<Vec<(Arc<str>, i32, Result<i64, KafkaError>)>, KafkaError> {
-        let latest =
-            |&partition_index| ListOffsetsPartition { partition_index, current_leader_epoch: -1, timestamp: LATEST };
-        let topics = topics.iter().map(|(name, partitions)| ListOffsetsTopic {
-            name: text(name),
-            partitions: partitions.iter().map(latest).collect(),
+        let latest = |&partition_index| {
+            ListOffsetsPartition::default().with_partition_index(partition_index).with_timestamp(LATEST)
+        };
+        let topics = topics.iter().map(|(name, partitions)| {
+            ListOffsetsTopic::default()
+                .with_name(text(name).into())
+                .with_partitions(partitions.iter().map(latest).collect())
         });
-        let request =
-            ListOffsetsRequest { replica_id: CONSUMER, topics: topics.collect(), ..ListOffsetsRequest::default() };
+        let request = ListOffsetsRequest::default().with_replica_id(CONSUMER.into()).with_topics(topics.collect());
         let mut ends = Vec::new();
         for topic in self.kind.brokers.ask(leader, &request, 1..=11).await?.topics {
-            let name = Arc::<str>::from(&*topic.name);
+            let name = Arc::<str>::from(topic.name.as_str());
             ends.extend(topic.partitions.iter().map(|response| {
                 let error = error_of(response.error_code);
                 (

@@ -41,17 +41,20 @@ impl Transactions {
             let markers: Vec<_> = partitions.iter().map(|(topic, index)| (*marker, &**topic, *index)).collect();
             return self.write_markers(&markers).await;
         }
-        let topics =
-            by_topic(partitions).map(|(name, partition_indexes)| WritableTxnMarkerTopic { name, partition_indexes });
-        let markers = vec![WritableTxnMarker {
-            producer_id: marker.producer.id,
-            producer_epoch: marker.producer.epoch,
-            transaction_result: marker.result == TransactionResult::Commit,
-            topics: topics.collect(),
-            coordinator_epoch: marker.coordinator_epoch,
-            transaction_version: i8::try_from(marker.transaction_version).unwrap_or(0),
-        }];
-        let response = Box::pin(self.leaders.ask(*broker, &WriteTxnMarkersRequest { markers }, 1..=2)).await;
+        let topics = by_topic(partitions).map(|(name, partition_indexes)| {
+            WritableTxnMarkerTopic::default().with_name(name.into()).with_partition_indexes(partition_indexes)
+        });
+        let markers = vec![
+            WritableTxnMarker::default()
+                .with_producer_id(marker.producer.id.into())
+                .with_producer_epoch(marker.producer.epoch)
+                .with_transaction_result(marker.result == TransactionResult::Commit)
+                .with_topics(topics.collect())
+                .with_coordinator_epoch(marker.coordinator_epoch)
+                .with_transaction_version(i8::try_from(marker.transaction_version).unwrap_or(0)),
+        ];
+        let response =
+            Box::pin(self.leaders.ask(*broker, &WriteTxnMarkersRequest::default().with_markers(markers), 1..=2)).await;
         let topics = response.iter().flat_map(|response| &response.markers).flat_map(|marker| &marker.topics);
         errors_of(
             partitions,

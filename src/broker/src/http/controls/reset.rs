@@ -21,7 +21,6 @@
 //!
 //! Invariant: client requests wait meanwhile, so none creates a topic or writes a record in between.
 
-mod assignments;
 mod deletion;
 mod kept;
 mod members;

@@ -36,7 +36,7 @@ pub(super) async fn list(node: &Arc<Node>, user: &User, body: Value) -> HttpResu
     let only = Fields::parse(body, &["broker"])?.index("broker")?;
     let image = node.metadata.image_full();
     let brokers = image.brokers().map(|broker| broker.id).filter(|id| only.is_none_or(|only| only == *id));
-    let job = |id| (id, sizes::log_dirs(Arc::clone(node), id, DescribeLogDirsRequest { topics: None }));
+    let job = |id| (id, sizes::log_dirs(Arc::clone(node), id, DescribeLogDirsRequest::default().with_topics(None)));
     let jobs: Vec<_> = brokers.map(job).collect();
     let described = fan_out::join(jobs).await.into_iter().map(|(id, result)| {
         let error = result.as_ref().err().map(|error| error.name());
@@ -55,14 +55,14 @@ pub(super) async fn list(node: &Arc<Node>, user: &User, body: Value) -> HttpResu
 /// Names this node's directories when they cannot be measured, so that the one that hangs is still shown.
 fn unmeasured(node: &Node, error: KafkaError) -> Vec<DescribeLogDirsResult> {
     let paths = node.replicas.directories().all().iter().map(|it| text(&it.scan.path.to_string_lossy()));
-    paths.map(|log_dir| DescribeLogDirsResult { error_code: error.code(), log_dir, ..Default::default() }).collect()
+    paths.map(|log_dir| DescribeLogDirsResult::default().with_error_code(error.code()).with_log_dir(log_dir)).collect()
 }
 
 fn directory(user: &User, directory: &DescribeLogDirsResult, fault: Option<Fault>) -> Value {
     let size =
         |it: &DescribeLogDirsTopic| it.partitions.iter().map(|it| it.partition_size).fold(0, i64::saturating_add);
     let visible = directory.topics.iter().filter(|topic| may_describe(user, &topic.name));
-    let mut topics: Vec<_> = visible.map(|topic| (&*topic.name, size(topic), topic.partitions.len())).collect();
+    let mut topics: Vec<_> = visible.map(|topic| (topic.name.as_str(), size(topic), topic.partitions.len())).collect();
     topics.sort_unstable_by_key(|(name, size, _)| (Reverse(*size), *name));
     let largest = topics.iter().take(LARGEST_MAX);
     let largest = largest.map(|(name, size, replicas)| json!({ "name": name, "size": size, "replicas": replicas }));
@@ -82,7 +82,7 @@ fn directory(user: &User, directory: &DescribeLogDirsResult, fault: Option<Fault
 /// that hold no replica. Returns `None` if the broker does not say.
 pub(crate) async fn offline_paths(node: &Arc<Node>, broker: i32) -> Option<Vec<String>> {
     // Version 3 has no sizes of volumes, so the broker need not wait for a disk.
-    let response = ask(node, broker, &DescribeLogDirsRequest { topics: Some(Vec::new()) }, 3).await.ok()?;
+    let response = ask(node, broker, &DescribeLogDirsRequest::default().with_topics(Some(Vec::new())), 3).await.ok()?;
     let offline = response.results.iter().filter(|it| it.error_code == KafkaError::KafkaStorageError.code());
     (response.error_code == 0).then(|| offline.map(|it| it.log_dir.to_string()).collect())
 }

@@ -3,22 +3,23 @@
 use super::fan_out::{self, Missing};
 use super::history::History;
 use super::lag::{self, GroupLag, Lag, Sum};
-use super::members::{self, Member, Members};
 use super::rows::{Rows, may_describe, visible_partitions};
 use super::{blockers, topics};
 use crate::admin_client::alive_brokers;
+use crate::admin_client::members::{self, Members};
 use crate::admin_client::offsets::{self, Group};
 use crate::http::{Fields, HttpResult, Rejection, User, diagnoses};
 use ottla_base::errors::KafkaError;
 use ottla_base::ids::CONSUMER_OFFSETS_TOPIC;
 use ottla_base::sync::Mutex;
+use ottla_client::admin::member_description::MemberDescription;
 use ottla_metadata::acl::{Operation, Resource};
 use ottla_server::node::Node;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
 /// Returns the members, or `None` if Kafka would not describe the group to this user.
-fn visible_members<'a>(user: &User, members: &'a Members) -> Option<&'a [Member]> {
+fn visible_members<'a>(user: &User, members: &'a Members) -> Option<&'a [MemberDescription]> {
     members.topics_to_authorize.iter().all(|topic| may_describe(user, topic)).then_some(&members.all[..])
 }
 
@@ -69,7 +70,7 @@ pub(super) async fn list(node: &Arc<Node>, user: &User, body: Value) -> HttpResu
         } else {
             Sum { is_partial: true, ..Sum::default() }
         };
-        row(group, sum, members.map(<[Member]>::len))
+        row(group, sum, members.map(<[MemberDescription]>::len))
     });
     let unread = rows.needed(&all).len().saturating_sub(group_lags.len());
     Ok(json!({ "total": all.len(), "groups": rows.page(described), "missing": Missing { unread, ..missing } }))
@@ -85,7 +86,7 @@ pub(super) async fn of_topic(node: &Arc<Node>, user: &User, body: Value) -> Http
         let lags: Vec<_> = visible_lags(user, Some(group_lag)).filter(|it| it.partition.0 == topic.name).collect();
         // Count members by their assignments, because several members of a share group may read the same partition.
         let members = visible_members(user, &group_lag.members);
-        let members = members.map(|all| all.iter().filter(|it| it.reads(&topic.name)).count());
+        let members = members.map(|all| all.iter().filter(|it| it.assignment.has_topic(&topic.name)).count());
         (!lags.is_empty()).then(|| row(group, lag::sum(lags), members))
     });
     let unread = all.len().saturating_sub(group_lags.len());
@@ -100,7 +101,7 @@ pub(super) async fn describe(node: &Arc<Node>, user: &User, body: Value, history
     let members = visible_members(user, &group_lag.members).ok_or_else(hidden)?;
     let blockers = blockers::of_group(node, user, &lags).await;
     let members = members.iter().map(|it| {
-        let assignment = visible_partitions(user, it.assignment.iter().map(|(topic, all)| (&**topic, &all[..])));
+        let assignment = visible_partitions(user, it.assignment.topics.iter().map(|(topic, all)| (&**topic, &all[..])));
         json!({ "id": it.id, "client_id": it.client_id, "host": it.host, "assignment": assignment })
     });
     let offsets = lags.iter().map(|it| {

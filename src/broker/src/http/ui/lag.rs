@@ -1,7 +1,7 @@
 //! The lag of groups, in each partition that has a committed offset or is assigned to a member.
 
-use super::members::{self, Members};
 use crate::admin_client::ages;
+use crate::admin_client::members::{self, Members};
 use crate::admin_client::offsets::{self, Group, OffsetSpec, Partition};
 use ottla_server::node::Node;
 use std::collections::BTreeMap;
@@ -76,7 +76,7 @@ pub(crate) async fn of_groups(node: &Arc<Node>, groups: &[Group]) -> BTreeMap<St
             lags.insert(it.partition, lag);
         }
         for (at, member) in members.all.iter().enumerate() {
-            for (name, indexes) in &member.assignment {
+            for (name, indexes) in &member.assignment.topics {
                 // A classic group's leader can assign topics and partitions that do not exist.
                 let Some(topic) = image.topic(name) else { continue };
                 for index in indexes.iter().filter(|index| topic.partition(**index).is_some()) {

@@ -30,7 +30,6 @@ mod groups;
 mod health;
 mod history;
 mod lag;
-mod members;
 mod offline;
 mod records;
 mod rows;

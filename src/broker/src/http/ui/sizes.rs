@@ -27,16 +27,19 @@ pub(crate) async fn of_leaders(node: &Arc<Node>, user: &User, topics: &[&TopicIm
         let led = topics.iter().filter_map(|topic| {
             let led = topic.partitions.iter().filter(|(_, it)| it.leader == broker);
             let partitions: Vec<_> = led.map(|(index, _)| *index).collect();
-            (!partitions.is_empty()).then(|| DescribableLogDirTopic { topic: text(&topic.name), partitions })
+            (!partitions.is_empty()).then(|| {
+                DescribableLogDirTopic::default().with_topic(text(&topic.name).into()).with_partitions(partitions)
+            })
         });
         let led: Vec<_> = led.collect();
-        (!led.is_empty())
-            .then(|| (broker, log_dirs(Arc::clone(node), broker, DescribeLogDirsRequest { topics: Some(led) })))
+        (!led.is_empty()).then(|| {
+            (broker, log_dirs(Arc::clone(node), broker, DescribeLogDirsRequest::default().with_topics(Some(led))))
+        })
     };
     let jobs: Vec<_> = alive_brokers(node).into_iter().filter_map(job).collect();
     let directories = fan_out::join(jobs).await.into_values().flatten().flatten();
     for topic in directories.flat_map(|directory| directory.topics) {
-        let name = Arc::<str>::from(&*topic.name);
+        let name = Arc::<str>::from(topic.name.as_str());
         let present = topic.partitions.iter().filter(|it| !it.is_future_key);
         sizes.extend(present.map(|it| ((Arc::clone(&name), it.partition_index), it.partition_size)));
     }

@@ -100,13 +100,11 @@ fn list_offsets(
     partitions: &[MetadataResponsePartition],
     timestamp: i64,
 ) -> BTreeMap<i32, i64> {
-    let asked = partitions.iter().map(|it| ListOffsetsPartition {
-        partition_index: it.partition_index,
-        current_leader_epoch: -1,
-        timestamp,
-    });
-    let topics = vec![ListOffsetsTopic { name: text(name), partitions: asked.collect() }];
-    let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
+    let asked = partitions
+        .iter()
+        .map(|it| ListOffsetsPartition::default().with_partition_index(it.partition_index).with_timestamp(timestamp));
+    let topics = vec![ListOffsetsTopic::default().with_name(text(name).into()).with_partitions(asked.collect())];
+    let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(topics);
     let response = send(server, &request)
         .inspect_err(|error| crate::image::warn(&format!("Some offsets are not shown, because {error}")));
     let results = response.into_iter().flat_map(|it| it.topics).flat_map(|it| it.partitions);

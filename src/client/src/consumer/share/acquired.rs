@@ -37,7 +37,7 @@ impl Acquired {
         Acquired {
             topic_id,
             partition,
-            unread: Unread::of_batches(data.records, config),
+            unread: Unread::of_batches(data.records.unwrap_or_default(), config),
             position: Position { offset: 0, epoch: -1 },
             ranges,
             acknowledgements: Acknowledgements::default(),
@@ -103,16 +103,15 @@ mod tests {
         let batch = |offset: &i64| {
             BatchBuilder::new(*offset).append_kv(0, None, None).append_kv(0, None, None).build().unwrap()
         };
-        let range = |&(first_offset, last_offset, delivery_count): &(i64, i64, i16)| AcquiredRecords {
-            first_offset,
-            last_offset,
-            delivery_count,
+        let range = |&(first_offset, last_offset, delivery_count): &(i64, i64, i16)| {
+            AcquiredRecords::default()
+                .with_first_offset(first_offset)
+                .with_last_offset(last_offset)
+                .with_delivery_count(delivery_count)
         };
-        let data = PartitionData {
-            records: batches.iter().flat_map(batch).collect(),
-            acquired_records: ranges.iter().map(range).collect(),
-            ..PartitionData::default()
-        };
+        let data = PartitionData::default()
+            .with_records(Some(batches.iter().flat_map(batch).collect()))
+            .with_acquired_records(ranges.iter().map(range).collect());
         let config = ConsumerConfig::new(&[("bootstrap.servers".into(), "localhost:1".into())].into()).unwrap();
         Acquired::new(Uuid::nil(), TopicPartition::new("t", 0), data, &config)
     }

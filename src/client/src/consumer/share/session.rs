@@ -111,17 +111,24 @@ impl ShareSession {
         let partitions = open.take_acknowledgements().into_iter().map(|((topic_id, partition_index), it)| {
             let batches = it.ranges().map(|(first_offset, last_offset, kind)| {
                 let acknowledge_types = vec![kind as i8];
-                share_acknowledge_request::AcknowledgementBatch { first_offset, last_offset, acknowledge_types }
+                share_acknowledge_request::AcknowledgementBatch::default()
+                    .with_first_offset(first_offset)
+                    .with_last_offset(last_offset)
+                    .with_acknowledge_types(acknowledge_types)
             });
-            (topic_id, AcknowledgePartition { partition_index, acknowledgement_batches: batches.collect() })
+            let partition = AcknowledgePartition::default()
+                .with_partition_index(partition_index)
+                .with_acknowledgement_batches(batches.collect());
+            (topic_id, partition)
         });
-        let request = ShareAcknowledgeRequest {
-            group_id: Some(self.member.group_id.clone()),
-            member_id: Some(self.member.id.clone()),
-            share_session_epoch: CLOSE_EPOCH,
-            is_renew_ack: false,
-            topics: by_id(partitions).map(|(topic_id, partitions)| AcknowledgeTopic { topic_id, partitions }).collect(),
-        };
+        let topics = by_id(partitions).map(|(topic_id, partitions)| {
+            AcknowledgeTopic::default().with_topic_id(topic_id).with_partitions(partitions)
+        });
+        let request = ShareAcknowledgeRequest::default()
+            .with_group_id(Some(self.member.group_id.clone().into()))
+            .with_member_id(Some(self.member.id.clone()))
+            .with_share_session_epoch(CLOSE_EPOCH)
+            .with_topics(topics.collect());
         let outcome = self.send(&mut open, &request).await.and_then(|response| {
             Error::check(response.error_code, response.error_message.as_deref())?;
             let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
@@ -148,28 +155,35 @@ impl ShareSession {
             let ranges = acknowledgements.get(id).into_iter().flat_map(Acknowledgements::ranges);
             let batches = ranges.map(|(first_offset, last_offset, kind)| {
                 let acknowledge_types = vec![kind as i8];
-                share_fetch_request::AcknowledgementBatch { first_offset, last_offset, acknowledge_types }
+                share_fetch_request::AcknowledgementBatch::default()
+                    .with_first_offset(first_offset)
+                    .with_last_offset(last_offset)
+                    .with_acknowledge_types(acknowledge_types)
             });
-            (topic_id, FetchPartition { partition_index, acknowledgement_batches: batches.collect() })
+            let partition = FetchPartition::default()
+                .with_partition_index(partition_index)
+                .with_acknowledgement_batches(batches.collect());
+            (topic_id, partition)
         });
         let forgotten = open.partitions.union(&named).filter(|id| !wanted.contains(id)).copied();
         let max_records = i32::try_from(self.config.max_poll_records).unwrap_or(i32::MAX);
-        ShareFetchRequest {
-            group_id: Some(self.member.group_id.clone()),
-            member_id: Some(self.member.id.clone()),
-            share_session_epoch: open.epoch,
-            max_wait_ms: millis(self.config.fetch_max_wait),
-            min_bytes: self.config.fetch_min_bytes,
-            max_bytes: self.config.fetch_max_bytes,
-            max_records,
-            batch_size: max_records,
-            share_acquire_mode: self.config.has_record_limit.into(),
-            is_renew_ack: false,
-            topics: by_id(partitions).map(|(topic_id, partitions)| FetchTopic { topic_id, partitions }).collect(),
-            forgotten_topics_data: by_id(forgotten)
-                .map(|(topic_id, partitions)| ForgottenTopic { topic_id, partitions })
-                .collect(),
-        }
+        let topics = by_id(partitions)
+            .map(|(topic_id, partitions)| FetchTopic::default().with_topic_id(topic_id).with_partitions(partitions));
+        let forgotten = by_id(forgotten).map(|(topic_id, partitions)| {
+            ForgottenTopic::default().with_topic_id(topic_id).with_partitions(partitions)
+        });
+        ShareFetchRequest::default()
+            .with_group_id(Some(self.member.group_id.clone().into()))
+            .with_member_id(Some(self.member.id.clone()))
+            .with_share_session_epoch(open.epoch)
+            .with_max_wait_ms(millis(self.config.fetch_max_wait))
+            .with_min_bytes(self.config.fetch_min_bytes)
+            .with_max_bytes(self.config.fetch_max_bytes)
+            .with_max_records(max_records)
+            .with_batch_size(max_records)
+            .with_share_acquire_mode(self.config.has_record_limit.into())
+            .with_topics(topics.collect())
+            .with_forgotten_topics_data(forgotten.collect())
     }
 
     /// Stores the acquired records. If partitions have errors, returns one, preferring a fatal error.

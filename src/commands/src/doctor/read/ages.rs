@@ -79,14 +79,14 @@ async fn estimate(link: &mut Link, partition: &TopicPartition, offset: i64, now_
     for _ in 0..BISECTIONS {
         let middle = f64::midpoint(low, high);
         let timestamp = now_ms.saturating_sub(age_ms(middle)).max(0);
-        let asked = ListOffsetsPartition { partition_index: partition.partition, current_leader_epoch: -1, timestamp };
+        let asked = ListOffsetsPartition::default().with_partition_index(partition.partition).with_timestamp(timestamp);
         let topics = by_topic([(partition, asked)].into_iter());
-        let request = ListOffsetsRequest {
-            replica_id: -1,
-            isolation_level: 0,
-            topics: topics.map(|(name, partitions)| ListOffsetsTopic { name, partitions }).collect(),
-            timeout_ms: millis(link.response_timeout()),
-        };
+        let topics = topics
+            .map(|(name, partitions)| ListOffsetsTopic::default().with_name(name.into()).with_partitions(partitions));
+        let request = ListOffsetsRequest::default()
+            .with_replica_id((-1).into())
+            .with_topics(topics.collect())
+            .with_timeout_ms(millis(link.response_timeout()));
         let response = link.send(&request, 1..=i16::MAX).await.ok()?;
         let found = response.topics.first()?.partitions.first().filter(|it| it.error_code == 0)?;
         if (0..=offset).contains(&found.offset) {

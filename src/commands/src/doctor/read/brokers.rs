@@ -170,10 +170,11 @@ pub(crate) async fn disks(link: &mut Link, id: i32, gaps: &Gaps) -> Vec<Disk> {
         Ok(_) => Cause::Unsupported("DescribeLogDirs".into()),
         Err(_) => Cause::Permission(Permission::DescribeCluster),
     };
-    let response = link.send(&DescribeLogDirsRequest { topics: None }, ANY_VERSION).await.and_then(|response| {
-        Cause::check(response.error_code, Permission::DescribeCluster)?;
-        if response.results.is_empty() { Err(why_empty) } else { Ok(response.results) }
-    });
+    let response =
+        link.send(&DescribeLogDirsRequest::default().with_topics(None), ANY_VERSION).await.and_then(|response| {
+            Cause::check(response.error_code, Permission::DescribeCluster)?;
+            if response.results.is_empty() { Err(why_empty) } else { Ok(response.results) }
+        });
     let subject = format!("broker {id}");
     let mut disks = Vec::new();
     for dir in gaps.note("disks", &subject, response).unwrap_or_default() {

@@ -5,7 +5,7 @@ use crate::doctor::gaps::{Cause, Gaps};
 use crate::doctor::permission::Permission;
 use crate::doctor::snapshot::{GroupView, Member};
 use ottla_base::errors::codes;
-use ottla_client::admin::groups::{partitions_of, read_assignment};
+use ottla_client::admin::member_description::{Assignment, MemberDescription};
 use ottla_client::{StrBytes, TopicPartition};
 use ottla_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use ottla_protocol::messages::{
@@ -85,12 +85,9 @@ pub(super) async fn describe(
 async fn describe_classic(link: &mut Link, ids: &[StrBytes]) -> Result<Results<GroupView>, Cause> {
     let request = DescribeGroupsRequest::default().with_groups(ids.iter().cloned().map(Into::into).collect());
     let groups = link.send(&request, ANY_VERSION).await?.groups.into_iter().map(|group| {
-        let consumes = group.protocol_type.as_str() == "consumer";
-        let members = group.members.iter().map(|it| Member {
-            id: it.member_id.to_string(),
-            client_id: it.client_id.to_string(),
-            host: it.client_host.to_string(),
-            assignment: consumes.then(|| read_assignment(&it.member_assignment).ok()).flatten(),
+        let members = group.members.iter().map(|member| {
+            let assignment = Assignment::of_classic(&group, member).as_ref().map(Assignment::partitions);
+            Member { assignment, ..member_of(MemberDescription::of_classic(member, Assignment::default())) }
         });
         let (state, assignor) = (group.group_state.to_string(), group.protocol_data.to_string());
         (
@@ -105,17 +102,16 @@ async fn describe_classic(link: &mut Link, ids: &[StrBytes]) -> Result<Results<G
 async fn describe_consumer(link: &mut Link, ids: &[StrBytes]) -> Result<Results<GroupView>, Cause> {
     let request = ConsumerGroupDescribeRequest::default().with_group_ids(ids.iter().cloned().map(Into::into).collect());
     let groups = link.send(&request, ANY_VERSION).await?.groups.into_iter().map(|group| {
-        let members = group.members.iter().map(|it| Member {
-            id: it.member_id.to_string(),
-            client_id: it.client_id.to_string(),
-            host: it.client_host.to_string(),
-            assignment: Some(partitions_of(&it.assignment)),
-        });
+        let members = group.members.iter().map(MemberDescription::of_consumer).map(member_of);
         let (state, assignor) = (group.group_state.to_string(), group.assignor_name.to_string());
         let view = GroupView { state, epoch: Some(group.group_epoch), assignor, members: members.collect() };
         (group.group_id.to_string(), group.error_code, view)
     });
     Ok(groups.collect())
+}
+
+fn member_of(MemberDescription { id, client_id, host, assignment, .. }: MemberDescription) -> Member {
+    Member { id, client_id, host, assignment: Some(assignment.partitions()) }
 }
 
 /// Fetches committed offsets. Empty groups are included, because a consumer with a manual assignment commits offsets
@@ -135,8 +131,8 @@ pub(crate) async fn committed(link: &mut Link, groups: &[Listed], gaps: &Gaps) -
 
 async fn fetch_many(link: &mut Link, ids: &[StrBytes]) -> Result<Results<Committed>, Cause> {
     let groups =
-        ids.iter().map(|id| OffsetFetchRequestGroup { group_id: id.clone(), topics: None, ..Default::default() });
-    let request = OffsetFetchRequest { groups: groups.collect(), ..Default::default() };
+        ids.iter().map(|id| OffsetFetchRequestGroup::default().with_group_id(id.clone().into()).with_topics(None));
+    let request = OffsetFetchRequest::default().with_groups(groups.collect());
     let groups = link.send(&request, 8..=9).await?.groups.into_iter().map(|group| {
         let all = group.topics.iter().flat_map(|topic| {
             topic
@@ -150,7 +146,7 @@ async fn fetch_many(link: &mut Link, ids: &[StrBytes]) -> Result<Results<Committ
 }
 
 async fn fetch_one(link: &mut Link, id: &StrBytes) -> Result<Results<Committed>, Cause> {
-    let request = OffsetFetchRequest { group_id: id.clone(), topics: None, ..Default::default() };
+    let request = OffsetFetchRequest::default().with_group_id(id.clone().into()).with_topics(None);
     let response = link.send(&request, 2..=7).await?;
     let all = response.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|it| (TopicPartition::new(&topic.name, it.partition_index), it.committed_offset))

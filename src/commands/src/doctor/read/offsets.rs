@@ -72,14 +72,17 @@ async fn request(
     isolation: Isolation,
     errors: &mut LeaderErrors<'_>,
 ) -> BTreeMap<TopicPartition, i64> {
-    let entry = |partition_index| ListOffsetsPartition { partition_index, current_leader_epoch: -1, timestamp };
-    let topics = by_topic(partitions.iter().map(|it| (it, entry(it.partition))));
-    let request = ListOffsetsRequest {
-        replica_id: -1,
-        isolation_level: isolation as i8,
-        topics: topics.map(|(name, partitions)| ListOffsetsTopic { name, partitions }).collect(),
-        timeout_ms: millis(link.response_timeout()),
+    let entry = |partition_index| {
+        ListOffsetsPartition::default().with_partition_index(partition_index).with_timestamp(timestamp)
     };
+    let topics = by_topic(partitions.iter().map(|it| (it, entry(it.partition))));
+    let topics =
+        topics.map(|(name, partitions)| ListOffsetsTopic::default().with_name(name.into()).with_partitions(partitions));
+    let request = ListOffsetsRequest::default()
+        .with_replica_id((-1).into())
+        .with_isolation_level(isolation as i8)
+        .with_topics(topics.collect())
+        .with_timeout_ms(millis(link.response_timeout()));
     let mut offsets = BTreeMap::new();
     // The isolation level requires version 2.
     let topics = link.send(&request, 2..=i16::MAX).await.map(|response| response.topics).unwrap_or_else(|cause| {

@@ -50,12 +50,14 @@ pub(super) async fn handle(context: &RequestContext, request: &ListOffsetsReques
                     by_directory.entry(replica.directory()).or_default().push(Asked { replica, offset, place });
                     unread_age::result(partition_index, offset, None)
                 }
-                Err(error) => {
-                    ListOffsetsPartitionResponse { partition_index, error_code: error.code(), ..Default::default() }
-                }
+                Err(error) => ListOffsetsPartitionResponse::default()
+                    .with_partition_index(partition_index)
+                    .with_error_code(error.code()),
             });
         }
-        response.topics.push(ListOffsetsTopicResponse { name: topic.name.clone(), partitions });
+        response
+            .topics
+            .push(ListOffsetsTopicResponse::default().with_name(topic.name.clone()).with_partitions(partitions));
     }
     for all in by_directory.into_values() {
         let (first, of_job) = (Arc::clone(&all[0].replica), Arc::clone(node));

@@ -103,8 +103,8 @@ impl Response {
         }
         let out = frame.buf();
         out.put_len(FLEXIBLE, Some(self.endpoints.len()))?;
-        for NodeEndpoint { node_id, host, port, rack } in &self.endpoints {
-            out.put_i32(*node_id);
+        for NodeEndpoint { node_id, host, port, rack, .. } in &self.endpoints {
+            out.put_i32(node_id.0);
             out.put_text(FLEXIBLE, host)?;
             out.put_i32(*port);
             out.put_nullable_text(FLEXIBLE, rack.as_deref())?;

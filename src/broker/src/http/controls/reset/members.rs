@@ -9,10 +9,9 @@
 //! A disconnected member is not waited for. One that uses `latest` and is not polled during a restore gets its
 //! position at its next poll, unless the snapshot has its offsets.
 
-use super::assignments::{Member, members};
 use super::kept::with_same_leaders;
-use crate::admin_client::alive_brokers;
 use crate::admin_client::offsets::{self, Group, OffsetSpec, Partition};
+use crate::admin_client::{alive_brokers, members};
 use crate::http::controls::nodes::{Nodes, ResetStep, Step};
 use crate::http::controls::snapshots;
 use crate::http::controls::support::retry;
@@ -81,7 +80,7 @@ impl RunningGroups {
         }
         let mut groups = Vec::new();
         for group in list(nodes).await.into_iter().filter(|group| group.state != "Empty") {
-            let mut members = members(&node, &group).await;
+            let mut members = members_of(&node, &group).await;
             // Drop only members known to be disconnected. A member that no node has seen may be reconnecting after a
             // restart.
             members.retain(|it| is_connected.get(&(group.name.clone(), it.id.clone())) != Some(&false));
@@ -278,7 +277,7 @@ impl RunningGroups {
             all.push(match listed.iter().find(|it| it.name == running.group.name && it.state != "Empty") {
                 Some(group) => {
                     let is_stable = group.state == "Stable";
-                    GroupState { is_stable, members: members(&nodes.node, group).await }
+                    GroupState { is_stable, members: members_of(&nodes.node, group).await }
                 }
                 None => GroupState::default(),
             });
@@ -291,6 +290,25 @@ impl RunningGroups {
 struct GroupState {
     is_stable: bool,
     members: Vec<Member>,
+}
+
+#[derive(Debug)]
+struct Member {
+    id: String,
+    client_id: String,
+    /// The partitions in which the member must have a position before the reset ends.
+    partitions: Vec<Partition>,
+}
+
+async fn members_of(node: &Arc<Node>, group: &Group) -> Vec<Member> {
+    // Kafka Streams starts at the earliest offset, so it cannot skip a new record.
+    let needs_positions = group.kind != "streams";
+    let members = members::of_group(node, group).await.into_iter().map(|member| {
+        let assigned = member.assignment.iter().filter(|_| needs_positions);
+        let partitions = assigned.map(|(topic, index)| (Arc::clone(topic), index)).collect();
+        Member { id: member.id, client_id: member.client_id, partitions }
+    });
+    members.collect()
 }
 
 /// Makes groups wait for their members. The wait also ends by itself, in case the node that runs the reset has died.

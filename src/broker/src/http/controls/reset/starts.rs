@@ -1,7 +1,7 @@
 //! The coordinator's part of a reset for a running group: commits its start offsets, and triggers a rebalance when a
 //! missing topic is recreated.
 
-use super::assignments::members;
+use crate::admin_client::members;
 use crate::admin_client::offsets::Group;
 use crate::http::HttpResult;
 use crate::http::controls::support::{rejected, retry};
@@ -83,8 +83,8 @@ async fn rebalance_for(node: Arc<Node>, name: String, mut missing: BTreeSet<Stri
         while is_rebalancing(&node, &group.name).await {
             time::sleep(POLL_INTERVAL).await;
         }
-        let members = members(&node, &group).await;
-        let is_assigned = |topic: &String| members.iter().flat_map(|it| &it.partitions).any(|it| *it.0 == **topic);
+        let members = members::of_group(&node, &group).await;
+        let is_assigned = |topic: &String| members.iter().any(|member| member.assignment.has_topic(topic));
         if !members.is_empty() && !created.iter().all(is_assigned) {
             // The error is ignored, because a group that has become empty needs no rebalance.
             let _ = node.groups.request(&group.name, GroupRequest::Rebalance(group.name.clone())).await;

@@ -80,20 +80,21 @@ impl GroupCopy {
     }
 
     async fn commit(&self, node: &Arc<Node>, positions: &[Position]) -> Result<(), KafkaError> {
-        let partition = |it: &Position| OffsetCommitRequestPartition {
-            partition_index: it.partition.1,
-            committed_offset: it.offset,
-            // Omit the leader epoch, because the restored batches get a new one.
-            committed_leader_epoch: -1,
-            committed_metadata: Some(text(&it.metadata)),
+        let partition = |it: &Position| {
+            OffsetCommitRequestPartition::default()
+                .with_partition_index(it.partition.1)
+                .with_committed_offset(it.offset)
+                // Omit the leader epoch, because the restored batches get a new one.
+                .with_committed_leader_epoch(-1)
+                .with_committed_metadata(Some(text(&it.metadata)))
         };
-        let topics = positions.chunk_by(|a, b| a.partition.0 == b.partition.0).map(|chunk| OffsetCommitRequestTopic {
-            name: text(&chunk[0].partition.0),
-            partitions: chunk.iter().map(partition).collect(),
-            ..Default::default()
+        let topics = positions.chunk_by(|a, b| a.partition.0 == b.partition.0).map(|chunk| {
+            OffsetCommitRequestTopic::default()
+                .with_name(text(&chunk[0].partition.0).into())
+                .with_partitions(chunk.iter().map(partition).collect())
         });
         let request =
-            OffsetCommitRequest { group_id: text(&self.name), topics: topics.collect(), ..Default::default() };
+            OffsetCommitRequest::default().with_group_id(text(&self.name).into()).with_topics(topics.collect());
         let response = ask(node, self.coordinator(node).await?, &request, 8).await?;
         response.topics.iter().flat_map(|topic| &topic.partitions).try_for_each(|it| checked(it.error_code))
     }

@@ -155,18 +155,18 @@ fn authorize_topic(writer: &Writer<'_>, what: &str, name: &str) -> HttpResult<()
 
 /// Commits the offsets, and returns the error code of each partition.
 async fn commit(writer: &Writer<'_>, group: &Group, all: &Offsets) -> HttpResult<Vec<i16>> {
-    let partition = |&(partition_index, committed_offset): &(i32, i64)| OffsetCommitRequestPartition {
-        partition_index,
-        committed_offset,
-        committed_leader_epoch: -1,
-        committed_metadata: Some(text("")),
+    let partition = |&(partition_index, committed_offset): &(i32, i64)| {
+        OffsetCommitRequestPartition::default()
+            .with_partition_index(partition_index)
+            .with_committed_offset(committed_offset)
+            .with_committed_metadata(Some(text("")))
     };
-    let topics = all.iter().map(|(topic, offsets)| OffsetCommitRequestTopic {
-        topic_id: topic.id,
-        partitions: offsets.iter().map(partition).collect(),
-        ..Default::default()
+    let topics = all.iter().map(|(topic, offsets)| {
+        OffsetCommitRequestTopic::default()
+            .with_topic_id(topic.id)
+            .with_partitions(offsets.iter().map(partition).collect())
     });
-    let request = OffsetCommitRequest { group_id: text(&group.name), topics: topics.collect(), ..Default::default() };
+    let request = OffsetCommitRequest::default().with_group_id(text(&group.name).into()).with_topics(topics.collect());
     let response = writer.send(NOT_RESET, group.coordinator, &request, 10).await?;
     Ok(response.topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.error_code).collect())
 }
@@ -189,7 +189,7 @@ async fn alter_share_offsets(writer: &Writer<'_>, group: &Group, all: &Offsets) 
 pub(super) async fn delete(writer: &Writer<'_>, body: Value) -> HttpResult {
     const WHAT: &str = "The group was not deleted";
     let group = find(writer.node, writer.user, &Fields::parse(body, &["group"])?).await?;
-    let request = DeleteGroupsRequest { groups_names: vec![text(&group.name)] };
+    let request = DeleteGroupsRequest::default().with_groups_names(vec![text(&group.name).into()]);
     let response = writer.send(WHAT, group.coordinator, &request, 2).await?;
     check_group_error(WHAT, response.results.first().ok_or_else(|| missing_result(WHAT))?.error_code)?;
     Ok(json!({}))
