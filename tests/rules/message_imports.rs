@@ -1,11 +1,11 @@
 //! The broker names requests and responses through `ottla_protocol::messages` only.
 //!
-//! For some APIs kafka-protocol has a type of the same name that lacks the newest versions. Tests may use it, as an
-//! independent implementation of the encoding.
+//! When kafka-protocol is missing a version of an API, that module replaces its types by generated ones of the same
+//! names. So a handler that imported them directly would keep the old versions.
 
 use std::path::Path;
 
-/// The Produce and Fetch handlers are exempt, because kafka-protocol has all of their versions.
+/// The Produce and Fetch handlers are exempt, because their own encoders change with each new version anyway.
 const EXEMPT: [&str; 4] = ["handlers/produce.rs", "handlers/produce", "handlers/fetch.rs", "handlers/fetch"];
 
 /// The files below `path` whose code, without its tests, has `text`.

@@ -1,4 +1,4 @@
-//! Tests the audit against kafka-protocol. That must decode every byte of a body that the
+//! Tests the audit against kafka-protocol. Its decoders must read every byte of a body that the
 //! audit accepts, and the audit must reject truncated bodies and wrong lengths. Bodies are generated from the table, so
 //! that every field of every version occurs.
 

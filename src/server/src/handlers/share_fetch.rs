@@ -58,7 +58,8 @@ fn handle(context: RequestContext, mut body: Bytes) -> HandlerFuture {
 async fn fetch(context: &RequestContext, mut request: ShareFetchRequest) -> Result<Response, KafkaError> {
     let node = context.node();
     let epoch = request.share_session_epoch;
-    // Take the ids out of the request: they are slices of the frame, which must not be kept during the wait.
+    // The ids and all unknown tagged fields are slices of the frame, which must not be kept during the wait.
+    request.unknown_tagged_fields.clear();
     let member = authorized_member(context, request.group_id.take().as_deref(), request.member_id.take().as_ref())?;
     let mut acknowledgements = Acknowledgements::new();
     let mut named = Vec::new();
@@ -77,9 +78,9 @@ async fn fetch(context: &RequestContext, mut request: ShareFetchRequest) -> Resu
     if request.is_renew_ack && limits != [0; 4] || epoch == OPEN_EPOCH && !acknowledgements.is_empty() {
         return Err(KafkaError::InvalidRequest);
     }
-    let forgotten = request.forgotten_topics_data.iter();
+    let forgotten = request.forgotten_topics_data.into_iter().map(|topic| (topic.topic_id, topic.partitions));
     let forgotten: Vec<PartitionId> =
-        forgotten.flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index))).collect();
+        forgotten.flat_map(|(id, indexes)| indexes.into_iter().map(move |index| (id, index))).collect();
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let turn = (epoch, context.connection.share_id());
     let (entering, opened) = {

@@ -9,6 +9,7 @@ use ottla_controller::voters::VoterVersions;
 use ottla_metadata::features::KRAFT_VERSION;
 use ottla_net::time::Instant;
 use ottla_protocol::api::API_VERSIONS;
+use ottla_protocol::audit::audit_response;
 use ottla_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use std::io;
 use std::time::Duration;
@@ -62,6 +63,7 @@ fn read_body(mut body: Bytes) -> anyhow::Result<VoterVersions> {
         Some(KafkaError::None) => {}
         error => return Ok(VoterVersions::Failed(error.unwrap_or(KafkaError::UnknownServerError))),
     }
+    audit_response(API_VERSIONS, NEWEST, &body)?;
     let features = ApiVersionsResponse::decode(&mut body, NEWEST)?.supported_features;
     let kraft = features.iter().find(|feature| feature.name.as_str() == KRAFT_VERSION);
     Ok(VoterVersions::Supported(kraft.map(|feature| (feature.min_version, feature.max_version))))

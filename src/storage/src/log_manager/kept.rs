@@ -8,7 +8,8 @@
 //! | state | entered by | on disk |
 //! |---|---|---|
 //! | kept | [`KeptLog::of_open`], [`KeptLog::of_closed`] | renamed, with its offsets in a [`Closed`]. Its records may be unsynced |
-//! | sealed | [`KeptLog::seal`], or the first open | closed cleanly, so that it needs no recovery ([`Closed::is_synced`]) |
+//! | sealed | [`KeptLog::seal`], or any other clean close | it needs no recovery ([`Closed::is_synced`]) |
+//! | yielded | a shortage of disk space, if the topic is tiered | its segments are only in the store ([`KeptLog::has_yielded`]) |
 //! | adopted | [`KeptLog::adopt`] | the log of a partition of the restored topic, under the usual name |
 //! | given up | [`KeptLog::give_up`] | renamed as a log that is to be removed |
 //!
