@@ -58,9 +58,8 @@ fn handle(context: RequestContext, mut body: Bytes) -> HandlerFuture {
 async fn fetch(context: &RequestContext, mut request: ShareFetchRequest) -> Result<Response, KafkaError> {
     let node = context.node();
     let epoch = request.share_session_epoch;
-    // The ids and all unknown tagged fields are slices of the frame, which must not be kept during the wait.
-    request.unknown_tagged_fields.clear();
-    let member = authorized_member(context, request.group_id.take().as_deref(), request.member_id.take().as_ref())?;
+    let member = authorized_member(context, request.group_id.as_deref(), request.member_id.as_ref())?;
+    release_frame(&mut request);
     let mut acknowledgements = Acknowledgements::new();
     let mut named = Vec::new();
     for topic in request.topics {
@@ -78,9 +77,9 @@ async fn fetch(context: &RequestContext, mut request: ShareFetchRequest) -> Resu
     if request.is_renew_ack && limits != [0; 4] || epoch == OPEN_EPOCH && !acknowledgements.is_empty() {
         return Err(KafkaError::InvalidRequest);
     }
-    let forgotten = request.forgotten_topics_data.into_iter().map(|topic| (topic.topic_id, topic.partitions));
+    let forgotten = request.forgotten_topics_data.iter();
     let forgotten: Vec<PartitionId> =
-        forgotten.flat_map(|(id, indexes)| indexes.into_iter().map(move |index| (id, index))).collect();
+        forgotten.flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index))).collect();
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let turn = (epoch, context.connection.share_id());
     let (entering, opened) = {
@@ -143,4 +142,40 @@ async fn fetch(context: &RequestContext, mut request: ShareFetchRequest) -> Resu
         context.throttle(response.throttle_ms);
     }
     Ok(response)
+}
+
+/// Drops the slices of the frame, which must not stay allocated during the wait. Those in `topics` go with that list.
+fn release_frame(request: &mut ShareFetchRequest) {
+    request.group_id = None;
+    request.member_id = None;
+    request.unknown_tagged_fields.clear();
+    request.forgotten_topics_data.iter_mut().for_each(|topic| topic.unknown_tagged_fields.clear());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bytes::BytesMut;
+    use kafka_protocol::protocol::Encodable;
+    use ottla_protocol::messages::share_fetch_request::ForgottenTopic;
+
+    #[test]
+    fn a_waiting_request_keeps_no_slice_of_its_frame() {
+        const UNKNOWN_TAG: i32 = 99;
+        let padding = Bytes::from_static(b"padding");
+        let forgotten = ForgottenTopic::default().with_unknown_tagged_field(UNKNOWN_TAG, padding.clone());
+        let sent = ShareFetchRequest::default()
+            .with_group_id(Some(ottla_client::text("group").into()))
+            .with_member_id(Some(ottla_client::text("member")))
+            .with_forgotten_topics_data(vec![forgotten])
+            .with_unknown_tagged_field(UNKNOWN_TAG, padding);
+        let mut frame = BytesMut::new();
+        sent.encode(&mut frame, API.max).unwrap();
+        let frame = frame.freeze();
+
+        let mut request = ShareFetchRequest::decode(&mut frame.clone(), API.max).unwrap();
+        assert!(!frame.is_unique());
+        release_frame(&mut request);
+        assert!(frame.is_unique());
+    }
 }
