@@ -356,8 +356,10 @@ mod tests {
     #[test]
     fn proposed_names_are_one_word_each() {
         // The kind of quotes depends on the system's shell.
-        let option = keep_names_option(&BTreeSet::from(["id", "Ann Lee", "--to"])).replace('"', "'");
-        assert_eq!(option, "--keep-names 'Ann Lee' id --keep-names=--to");
+        let option = keep_names_option(&BTreeSet::from(["id", "Ann Lee", "$(x)", "--to"])).replace('"', "'");
+        assert_eq!(option, "--keep-names '$(x)' 'Ann Lee' id --keep-names=--to");
+        // So does whether a comma needs quotes.
+        assert_eq!(keep_names_option(&BTreeSet::from(["a,b"])).replace('"', ""), "--keep-names a,b");
     }
 
     #[test]
